@@ -4,7 +4,7 @@
  */
 import type { Clock, RandomSource, Timer } from '../common/clock.js';
 import type { Logger } from '../common/logger.js';
-import { quiet } from '../common/logger.js';
+import { quiet, withKind } from '../common/logger.js';
 import { asLogLogError, LogLogError } from '../proto/errors.js';
 import type { LocalRelay } from '../proto/local-relay.js';
 import type { NodeApi } from '../proto/methods.js';
@@ -516,7 +516,10 @@ export class ClusterView {
   #lose(node: string, place: KnownAddress, reason: string): void {
     if (!place.proven) return;
     place.proven = false;
-    this.#logger.warn({ node, address: place.address, reason }, 'lost the connection to a node');
+    this.#logger.warn(
+      withKind('routine', { node, address: place.address, reason }),
+      'lost the connection to a node',
+    );
   }
 
   /** An address at which the node itself has answered takes precedence over those that others report. */

@@ -7,3 +7,24 @@ export interface Logger {
 }
 
 export const quiet: Logger = { debug() {}, info() {}, warn() {}, error() {} };
+
+/**
+ * Classifies a message for the loggers of an embedded node, so that its wording can change freely.
+ *
+ * - `routine`: a warning that neither endangers data nor blocks progress, or that the application has asked for.
+ * - `waiting`: the start cannot complete yet. `started`: it is complete.
+ * - `workerFailure`: a failure in a consumer group, whose worker limits the rate of these messages.
+ * - `applicationEntry`: an entry of the application stops reclaiming.
+ */
+export type MessageKind = 'routine' | 'waiting' | 'started' | 'workerFailure' | 'applicationEntry';
+
+/** A symbol survives the copying of fields, and is omitted from JSON. */
+const messageKind: unique symbol = Symbol.for('@loglog/loglog message kind');
+
+export function withKind(kind: MessageKind | undefined, fields: object): object {
+  return kind === undefined ? fields : { ...fields, [messageKind]: kind };
+}
+
+export function kindOf(fields: object): MessageKind | undefined {
+  return (fields as { readonly [messageKind]?: MessageKind })[messageKind];
+}

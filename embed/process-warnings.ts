@@ -1,15 +1,9 @@
 /** The logger of an embedded node that was given none: problems become process warnings, once per cause. Workers limit their own rate. */
 import type { Logger } from '../common/logger.js';
+import { kindOf } from '../common/logger.js';
 import { printable } from '../common/printable.js';
 import { systemClock } from '../common/system.js';
 import { stackOf } from '../streams/workers/failure-text.js';
-
-/** Warnings that neither endanger data nor block progress, or that the application has asked for. */
-const routine =
-  /^(denied$|insecure mode|lost the connection|repaired the log|rejoining the cluster|client connection limit reached;)/;
-
-/** Informational messages of a start that cannot complete yet. */
-const waiting = /^waiting for (the other nodes|a member)/;
 
 /** Nodes that are started together find each other sooner. */
 const startMsUsual = 5000;
@@ -19,11 +13,11 @@ const causesMax = 1000;
 export function processWarnings(): Logger & { started(): void } {
   const causes = new Set<string>();
   const warn = (fields: object, message: string): void => {
-    if (message.startsWith('consumer group '))
+    if (kindOf(fields) === 'workerFailure')
       return process.emitWarning(message, { type: 'LogLogWarning', detail: failureOf(fields) });
     const { code, log, machine, peer } = fields as Record<string, unknown>;
     const cause = JSON.stringify([message, code, log, machine, peer]);
-    if (routine.test(message) || causes.has(cause) || causes.size >= causesMax) return;
+    if (kindOf(fields) === 'routine' || causes.has(cause) || causes.size >= causesMax) return;
     causes.add(cause);
     process.emitWarning(message, { type: 'LogLogWarning', detail: detailOf(fields) });
   };
@@ -32,8 +26,8 @@ export function processWarnings(): Logger & { started(): void } {
   return {
     debug() {},
     info(fields, message) {
-      if (message === 'serving') timer?.cancel();
-      if (!waiting.test(message)) return;
+      if (kindOf(fields) === 'started') timer?.cancel();
+      if (kindOf(fields) !== 'waiting') return;
       obstacle = [fields, message];
       timer ??= systemClock.after(startMsUsual, () => obstacle && warn(...obstacle));
     },

@@ -2,6 +2,7 @@
 import { parentPort, workerData } from 'node:worker_threads';
 import { Scope } from '../../common/call-scope.js';
 import type { Logger } from '../../common/logger.js';
+import { kindOf } from '../../common/logger.js';
 import { systemClock } from '../../common/system.js';
 import { noteTermination } from '../../common/termination.js';
 import { exitNotice } from '../../common/thread-exit.js';
@@ -56,7 +57,13 @@ function logAt(level: keyof Logger): Logger['info'] {
       Atomics.add(unwrittenRecords, 0, 1);
     }
     const plain = Object.entries(fields).map(([name, value]) => [name, withoutCause(value)]);
-    report({ type: 'log', level, fields: Object.fromEntries(plain), message });
+    report({
+      type: 'log',
+      level,
+      kind: kindOf(fields),
+      fields: Object.fromEntries(plain),
+      message,
+    });
   };
 }
 

@@ -4,6 +4,7 @@
  */
 import { join } from 'node:path';
 import type { Logger } from '../../common/logger.js';
+import { withKind } from '../../common/logger.js';
 import { assert, LogLogError } from '../../proto/errors.js';
 import type { RepairCounters } from '../../proto/service.js';
 import type { Disk } from '../disk/disk.js';
@@ -187,7 +188,11 @@ export function nothingRepaired(baseOffset: number): RepairReport {
 
 export function logRepair(logger: Logger, report: RepairReport): void {
   const { baseOffset, ranges, bytes, unproven } = report;
-  if (ranges > 0) logger.warn({ baseOffset, ranges, bytes }, 'repaired the log from other nodes');
+  if (ranges > 0)
+    logger.warn(
+      withKind('routine', { baseOffset, ranges, bytes }),
+      'repaired the log from other nodes',
+    );
   if (unproven === undefined) return;
   const { message: reason } = unproven.corruption;
   logger.error({ reason }, 'log corruption detected, and no other node can repair it now');

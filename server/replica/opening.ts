@@ -5,6 +5,7 @@
  * as a new incarnation.
  */
 import type { Clock } from '../../common/clock.js';
+import { withKind } from '../../common/logger.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { RepairCounters } from '../../proto/service.js';
 import type { Disk } from '../disk/disk.js';
@@ -73,7 +74,10 @@ export async function rejoin({
   settings,
 }: Pick<OpeningParts, 'directory' | 'links' | 'settings'>): Promise<number> {
   const incarnation = await directory.renew();
-  settings.logger.warn({ incarnation }, 'rejoining the cluster as a new incarnation');
+  settings.logger.warn(
+    withKind('routine', { incarnation }),
+    'rejoining the cluster as a new incarnation',
+  );
   links.restart();
   return incarnation;
 }

@@ -4,6 +4,7 @@
  */
 import type { Clock, Timer } from '../../common/clock.js';
 import type { Logger } from '../../common/logger.js';
+import { withKind } from '../../common/logger.js';
 import { describeFailure, isReadable, loggedLengthMax, stackOf } from './failure-text.js';
 import type { Delivery } from './worker-options.js';
 
@@ -50,12 +51,15 @@ export class FailureLog {
     if (!this.#isClosed && !this.#admit(path, reason)) return;
     if (delivery === undefined)
       return isolated(() =>
-        this.#logger.warn({ group: this.#group, reason }, 'consumer group worker failed'),
+        this.#logger.warn(
+          withKind('workerFailure', { group: this.#group, reason }),
+          'consumer group worker failed',
+        ),
       );
     const thrown = isReadable(error) ? { err: error } : { stack: stackOf(error) };
     isolated(() =>
       this.#logger.warn(
-        { group: this.#group, reason, path, offset, attempt, ...thrown },
+        withKind('workerFailure', { group: this.#group, reason, path, offset, attempt, ...thrown }),
         'consumer group handler failed',
       ),
     );
@@ -84,7 +88,7 @@ export class FailureLog {
       if (suppressed > 0)
         isolated(() =>
           this.#logger.warn(
-            { group: this.#group, suppressed, ...example },
+            withKind('workerFailure', { group: this.#group, suppressed, ...example }),
             'consumer group failures were suppressed',
           ),
         );

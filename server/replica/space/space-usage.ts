@@ -1,6 +1,7 @@
 /** The leader's account of the log's bytes: how many are live, how many are reclaimable, and what holds those back. */
 import type { Clock } from '../../../common/clock.js';
 import type { Logger } from '../../../common/logger.js';
+import { withKind } from '../../../common/logger.js';
 import { formatSize } from '../../../common/wording.js';
 import type { SpaceStatus } from '../../../proto/space.js';
 import { snapshotReserveBytes } from '../../../proto/space.js';
@@ -30,8 +31,7 @@ const neighborAgeMsMax = 600_000;
 
 const command = "run 'loglog reclaim' or call client.reclaim()";
 
-export const applicationEntryMessage =
-  'an entry of the application stops reclaiming in the default log';
+const applicationEntryMessage = 'an entry of the application stops reclaiming in the default log';
 
 export interface SpaceUsageParts {
   /** Absent for the default log. */
@@ -121,7 +121,8 @@ export class SpaceUsage {
   /** The warning in `tick` comes only when much space is held. `open` turns this message into an earlier one. */
   noteApplicationEntry(offset: number): void {
     const { hasRetention, name, logger } = this.#parts;
-    if (name === undefined && !hasRetention()) logger.info({ offset }, applicationEntryMessage);
+    if (name === undefined && !hasRetention())
+      logger.info(withKind('applicationEntry', { offset }), applicationEntryMessage);
   }
 
   /** Called every second. */
