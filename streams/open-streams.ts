@@ -8,6 +8,7 @@ import { checkOptions } from '../common/option-types.js';
 import { systemCodeOf } from '../common/system-codes.js';
 import type { Host } from '../host/host.js';
 import { isDiskFull } from '../machine/failures.js';
+import { loadLevel } from '../machine/level/level-addon.js';
 import { LevelDisk } from '../machine/level/level-disk.js';
 import { opening } from '../machine/machine-options.js';
 import type { MachineLog } from '../machine/machine.js';
@@ -81,6 +82,8 @@ async function openWith(log: MachineLog, options: InternalOptions): Promise<Http
   const { authorize, longPollMs = longPollMsDefault, [threadLimits]: shared } = options;
   const { catchUpBytesMax = catchUpBytesMaxDefault, hotBytes = hotBytesDefault } = options;
   const directory = options.directory ?? undefined;
+  // A missing addon must fail the start, and a deployment may replace the packages before the first use.
+  if (options[atFirstUse] === true && directory !== undefined) await loadLevel();
   const root = {
     acceptLineage: options.acceptLineage,
     [opening]: options[opening] ?? {},

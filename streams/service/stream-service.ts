@@ -244,10 +244,13 @@ function reservedForSchedules(): Rejected {
   );
 }
 
-/** Any read makes a host look for the machine. Never rejects. */
+/** Any read makes a host look for the machine. An impaired one finds it by polling. Never rejects. */
 async function startOtherHosts({ client, node: own }: Host, signal: AbortSignal): Promise<void> {
   const listed = await client.logs.list({ linearizable: false, signal }).catch(() => undefined);
-  const others = listed ? hostsOf(listed, streamsService).filter((node) => node !== own) : [];
+  const { health } = client[internal].view;
+  const others = listed
+    ? hostsOf(listed, streamsService).filter((node) => node !== own && !health.avoids(node))
+    : [];
   if (others.length === 0) return;
   const relay = new RelayClient(client, signal);
   await Promise.allSettled(

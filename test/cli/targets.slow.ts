@@ -63,7 +63,9 @@ t.test('an open console does not make a stopped application healthy', async (t) 
       status: 3,
       stderr: /application .* is stopped/,
     });
-  t.match(await shell.run(['cursors', ...data]), { status: 0, stdout: /machine\/streams/ });
+  const cursors = await shell.run(['cursors', ...data]);
+  t.equal(cursors.status, 0);
+  t.notMatch(String(cursors.stdout), 'machine/', 'the console starts no machine');
   t.match(await shell.run(['keys', 'set', 'id', '1234567890123456789', ...data]), {
     status: 0,
     stderr: /^warning: .*--text/,
