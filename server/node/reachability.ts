@@ -89,6 +89,14 @@ export class Reachability {
     return this.#obstacle(peer, this.#id) ?? this.#obstacle(this.#id, peer);
   }
 
+  /** On a short log, a learner catches up before its first report, and so before any probe. */
+  obstacleToVoting(learner: NodeId): string | undefined {
+    const needsProbe = this.#parts.hostsStreams() && this.#addressOf(learner) !== undefined;
+    return needsProbe && !this.#peers.includes(learner)
+      ? `${learner} has not reported to ${this.#id} yet; check that it is running and connected`
+      : this.obstacleWith(learner);
+  }
+
   /** Call it when a peer has reported. */
   review(): void {
     this.#probes.updateTargets();
