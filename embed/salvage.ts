@@ -64,8 +64,8 @@ async function salvageCluster(
     if (root !== undefined)
       salvaged.push(...(await salvageShards(root, shardStores, target, onWarning)));
   });
-  // With this directory, `loglog logs adopt` can run the node before its application starts.
-  if (root !== undefined) await environment.disk.makeDirectory(join(data, 'streams'));
+  // With this directory, commands such as `loglog logs adopt` can run the node before its application starts.
+  await environment.disk.makeDirectory(join(data, 'streams'));
   return salvaged;
 }
 

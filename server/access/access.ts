@@ -10,6 +10,7 @@ import { namesOfPeer } from '../../common/certificate-names.js';
 import type { Clock, Timer } from '../../common/clock.js';
 import type { LiveFiles } from '../../common/live-files.js';
 import type { Logger } from '../../common/logger.js';
+import { withKind } from '../../common/logger.js';
 import type { Metrics } from '../../common/metrics.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { ClientRules } from './client-rules.js';
@@ -154,7 +155,10 @@ export class Access {
   #deny({ socket }: Caller, error: unknown): never {
     const reason = error instanceof Error ? error.message : String(error);
     this.#countDenial();
-    this.#options.logger.warn({ address: socket.remoteAddress, reason }, 'denied');
+    this.#options.logger.warn(
+      withKind('routine', { address: socket.remoteAddress, reason }),
+      'denied',
+    );
     throw error;
   }
 

@@ -1,6 +1,7 @@
 /** An authenticated client on one connection: its permissions and its open streams. */
 import type { Clock } from '../../common/clock.js';
 import type { Logger } from '../../common/logger.js';
+import { withKind } from '../../common/logger.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
 import type { ClientRules, Right } from './client-rules.js';
 import { coversLog, coversStream, defaultLog, seesLog } from './client-rules.js';
@@ -83,7 +84,10 @@ export class Principal {
       return { rules, usage: this.#parts.usageOf(rules) };
     } catch (error) {
       this.#parts.onDenied();
-      logger.warn({ client, address, call, reason: asLogLogError(error).message }, 'denied');
+      logger.warn(
+        withKind('routine', { client, address, call, reason: asLogLogError(error).message }),
+        'denied',
+      );
       throw error;
     }
   }
