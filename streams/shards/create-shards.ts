@@ -16,7 +16,7 @@ import type { Perform } from '../service/operations.js';
 import type { Route } from '../state/stream-command.js';
 import { nameBytesMax } from '../state/stream-limits.js';
 import { enableTiering } from '../tiering/enable.js';
-import { streamsService } from './relay-frames.js';
+import { streamsService } from '../routing/relay-frames.js';
 import { anyStreamIn } from './unrouted-shard.js';
 
 /** Bounds a shard while the cluster neither reclaims nor keeps its history; otherwise the leader ignores it. */

@@ -15,7 +15,7 @@ import { Endpoint } from '../../records/service/endpoint.js';
 import * as stores from '../../records/keys/stores/index.js';
 import { KeySpace } from '../../records/keys/stores/key-space.js';
 import { Sessions } from '../../records/keys/stores/sessions.js';
-import { RelayClient } from '../../streams/shards/relay-client.js';
+import { RelayClient } from '../../streams/routing/relay-client.js';
 import { until } from '../support/embedded-cluster.js';
 import { ProcessCluster } from '../support/process-cluster.js';
 import { temporaryDirectory } from '../support/temporary.js';

@@ -43,12 +43,12 @@ const directions: readonly (readonly [of: RegExp, mayImport: RegExp])[] = [
     /^(proto|common|client|machine|host|streams)\//,
   ],
   [
-    /^streams\/(api\/|shards\/|workers\/|service\/stream-service)/,
+    /^streams\/(api\/|routing\/|shards\/|workers\/|service\/stream-service)/,
     /^(proto|common|client|machine|host|streams\/(?!http))/,
   ],
   [
     /^streams\/service\//,
-    /^(proto|common|client|machine|host|streams\/(?!http|api|shards|workers))/,
+    /^(proto|common|client|machine|host|streams\/(?!http|api|routing|shards|workers))/,
   ],
   [/^streams\/tiering\//, /^(proto|common|client|machine|streams\/(tiering|state)\/)/],
   [/^streams\/entry-decoder\.ts$/, /^(proto|common|machine|streams\/state\/)/],

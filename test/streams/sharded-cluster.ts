@@ -4,7 +4,7 @@ import { internal } from '../../client/internal.js';
 import type { Client, NodeOptions, StreamsOptions } from '../../index.js';
 import { LogLogError, Streams } from '../../index.js';
 import type { RelayedCall, RelayHost } from '../../proto/relay.js';
-import { encodeFrame, streamsService } from '../../streams/shards/relay-frames.js';
+import { encodeFrame, streamsService } from '../../streams/routing/relay-frames.js';
 import { SimulatedCluster } from '../../testing/simulated-cluster.js';
 
 export class ShardedCluster {

@@ -5,7 +5,7 @@ import { deferred } from '../../../common/call-scope.js';
 import { isPassed, readinessOf } from '../../../common/node-checks.js';
 import { activities, during } from '../../../proto/activities.js';
 import { recordsService } from '../../../records/service/protocol.js';
-import { streamsService } from '../../../streams/shards/relay-frames.js';
+import { streamsService } from '../../../streams/routing/relay-frames.js';
 import type { SimulatedNode } from '../../../testing/simulated-cluster.js';
 import { LogsCluster } from '../../server/logs/logs-cluster.js';
 import { statusReport } from '../../support/status-report.js';
