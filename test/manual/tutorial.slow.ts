@@ -1,5 +1,5 @@
 /**
- * Follows docs/guide/tutorial.md and three-nodes.md with the packed package, each in one shell and one browser tab. A `js` or `html` block is
+ * Follows docs/guide/tutorial.md, log.md and three-nodes.md with the packed package, each in one shell and one browser tab. A `js` or `html` block is
  * a file, a `console` block has commands with their output, and a `text` block is the list that the browser shows.
  */
 import { spawn } from 'node:child_process';
@@ -129,6 +129,7 @@ async function follow(t: Test, name: string, ...packages: string[]): Promise<voi
       const file = /^(?:\/\/|<!--) (\w+\.\w+)/.exec(block)?.[1];
       if (file !== undefined) await writeFile(join(directory, file), block);
       else if (language === 'console') await enterAll(t, terminal, block);
+      else if (language === 'js') t.equal(name, 'log.md', 'only a guide has other programs');
       else if (language !== 'text') t.match(block, 'npm install', 'installPacked has done this');
       else if (tab === undefined) t.pass('the browser', { skip: withoutBrowser });
       else await checkTab(t, tab, prose, block);
@@ -141,6 +142,7 @@ async function follow(t: Test, name: string, ...packages: string[]): Promise<voi
 t.test('every step of the tutorial has the result shown', (t) =>
   follow(t, 'tutorial.md', 'bullmq@6'),
 );
+t.test('so has every step of the guide to the log', (t) => follow(t, 'log.md'));
 t.test('so has every step of the tutorial with three nodes', { skip: atQuickSize }, (t) =>
   follow(t, 'three-nodes.md'),
 );

@@ -84,6 +84,7 @@ const fragment = excluded('a fragment without its imports');
 const temporary = excluded('a temporary instance handles no signals and shares no directory');
 
 export const uses: Readonly<Record<string, Recipe['use']>> = {
+  'README.md: LogLog': fragment,
   'background-work.md: app/api/chat/route.js': excluded('needs Next.js'),
   'background-work.md: app/api/chat/[id]/stream/route.js': excluded('needs Next.js'),
   'embedding.md: Events and failures': fragment,
@@ -118,6 +119,9 @@ export const uses: Readonly<Record<string, Recipe['use']>> = {
   'stores.md: rate-limit.mjs': page(/^200 hello\n$/),
   'stores.md: throttler.mts': page(/^200 hello\n$/),
   'stores.md: cache.mjs': { kind: 'script', output: '1.08\n' },
+  'log.md: deposit.mjs': { kind: 'script', output: '' },
+  'log.md: balances.mjs': excluded('needs the events of deposit.mjs; manual/tutorial.slow.ts runs both'),
+  'tutorial.md: notes.mjs': { kind: 'script', output: 'hello\n' },
   'tutorial.md: app.mjs': page(/^200 please log in\n$/),
   'tutorial.md: worker.mjs': excluded(
     'needs the jobs of app.mjs; manual/tutorial.slow.ts runs both',
