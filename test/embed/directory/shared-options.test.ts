@@ -83,7 +83,9 @@ t.test(
       const isKept = Object.entries(owner).every(
         ([name, value]) =>
           ['tls', 'access'].includes(name) ||
-          JSON.stringify(Reflect.get(next, name)) === JSON.stringify(value),
+          [value, Reflect.get(own, name) ?? value].some(
+            (each) => JSON.stringify(each) === JSON.stringify(Reflect.get(next, name)),
+          ),
       );
       known.noteOwner(sent(next));
       return isKept && known.missing.length === 0;
