@@ -1,6 +1,5 @@
 /** Where entries wait for room and are packed into batches, until the producer takes the next one. */
 import { LogLogError } from '../../proto/errors.js';
-import { detachedError } from '../arguments.js';
 import type { Submission } from './outgoing-batch.js';
 import { OutgoingBatch } from './outgoing-batch.js';
 import type { Scope } from '../../common/call-scope.js';
@@ -8,6 +7,9 @@ import { explained } from '../../common/call-scope.js';
 
 /** How many calls may wait for room. */
 const submissionsWaitingMax = 65_536;
+
+/** Waiting entries are copied up to this total. Many calls can share one buffer, so their copies need a limit. */
+const waitingCopyBytesMax = 16 * 2 ** 20;
 
 export interface IntakeLimits {
   /** Entries are packed together up to here; a larger one is a batch of its own. */
@@ -38,6 +40,8 @@ export class Intake {
   /** What the next batch is likely to need: a little more than the last one. */
   #bytesExpected = 0;
   #bytesHeld = 0;
+  /** The total size of `#waiting`. */
+  #bytesWaiting = 0;
   #ended: LogLogError | undefined;
 
   constructor(limits: IntakeLimits, handlers: IntakeHandlers) {
@@ -68,6 +72,9 @@ export class Intake {
       this.#collect(submission);
     } else if (this.#waiting.length < submissionsWaitingMax) {
       this.#waiting.push(submission);
+      this.#bytesWaiting += submission.bytes;
+      if (this.#bytesWaiting <= waitingCopyBytesMax) submission.copyEntries();
+      else submission.checksumEntries();
     } else {
       const message =
         `${submissionsWaitingMax} calls are already queued behind the in-flight limit; ` +
@@ -98,8 +105,9 @@ export class Intake {
       if (submission.stage === 'waiting') {
         if (!this.#hasRoom(submission)) break;
         if (submission.isIntact) this.#collect(submission);
-        else submission.reject(detachedError(), 'none');
+        else submission.reject(changedError(), 'none');
       }
+      this.#bytesWaiting -= submission.bytes;
       count += 1;
     }
     this.#waiting.splice(0, count);
@@ -116,6 +124,7 @@ export class Intake {
     for (const batch of this.#batches) bytesRemoved += batch.removeSettled();
     this.#batches = this.#batches.filter((batch) => !batch.isEmpty);
     this.#waiting = this.#waiting.filter(({ stage }) => stage === 'waiting');
+    this.#bytesWaiting = this.#waiting.reduce((sum, { bytes }) => sum + bytes, 0);
     this.release(bytesRemoved);
   }
 
@@ -155,4 +164,9 @@ export class Intake {
     this.#hasGivenUp = true;
     this.#handlers.onChange(false);
   }
+}
+
+function changedError(): LogLogError {
+  const message = `the buffer of the data was transferred or changed while more than ${waitingCopyBytesMax} bytes were queued; pass a copy, or await the call first`;
+  return new LogLogError('INVALID_ARGUMENT', message);
 }

@@ -15,21 +15,36 @@ t.teardown(() => cluster.close());
 const client = cluster.client();
 const run = <Value>(work: Promise<Value>) => cluster.clock.run(work);
 
-t.test('a write that waits is rejected alone if its buffer is transferred', async (t) => {
+t.test('a write that waits stores its buffer as it was at the call', async (t) => {
   const writer = client.writer({ bytesInFlightMax: 1 });
-  const [full, empty] = [Uint8Array.of(1, 2), Uint8Array.of()];
-  const writes = ['before', full, empty, 'after'].map((data) =>
+  const reused = Uint8Array.of(0);
+  const writes = ['a', 'b', 'c'].map((letter) => writer.write(reused.fill(letter.charCodeAt(0))));
+  detached(reused);
+  await t.resolves(run(Promise.all(writes).then(() => writer.close())));
+});
+
+t.test('beyond the limit of copies, a write is rejected alone if its buffer changes', async (t) => {
+  const writer = client.writer({ bytesInFlightMax: 1 });
+  const [full, empty, changed] = [Uint8Array.of(1, 2), Uint8Array.of(), Uint8Array.of(1)];
+  const [backlog, mebibyte] = [new AbortController(), new Uint8Array(2 ** 20)];
+  void writer.write('first');
+  for (let i = 0; i < 16; i += 1)
+    writer.write(mebibyte, { signal: backlog.signal }).catch(() => {});
+  const writes = ['before', full, empty, changed, 'after'].map((data) =>
     writer.write(data).then(({ durable }) => durable),
   );
   detached(full);
   detached(empty);
+  changed.fill(2);
+  backlog.abort();
   t.match(await run(Promise.allSettled(writes)), [
     { status: 'fulfilled' },
     { reason: rejection },
     { reason: rejection },
+    { reason: rejection },
     { status: 'fulfilled' },
   ]);
-  await t.rejects(run(writer.close()), rejection);
+  await t.rejects(run(writer.close()), { code: 'CANCELLED' });
 });
 
 t.test('every call rejects a buffer that is already detached', async (t) => {
@@ -48,5 +63,5 @@ t.test('the log has only the valid entries, including an empty one', async (t) =
     for await (const { data } of client.read()) stored.push(String(data));
   };
   await run(read());
-  t.same(stored, ['before', 'after', '']);
+  t.same(stored, ['a', 'b', 'c', 'first', 'before', 'after', '']);
 });
