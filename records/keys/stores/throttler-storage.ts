@@ -40,7 +40,7 @@ export class ThrottlerStorage {
   ): Promise<ThrottlerRecord> {
     const blocks = this.#blocks.child(throttlerName);
     const counters = this.#counters.child(throttlerName);
-    // A request with a higher limit must see the block that an earlier one starts, so it cannot join that round.
+    // A request with a higher limit must see the block that an earlier one starts, so it cannot join that turn.
     return counters.order.together(key, `limit ${limit}`, async (burst: Partial<Burst>) => {
       const block = await (burst.block ??= blocks.get<number>(key));
       // A blocked client causes no writes. Without a block duration, only the limit of this request decides.
