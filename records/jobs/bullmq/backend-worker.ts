@@ -32,6 +32,9 @@ const conclusiveWaitMsMin = 1000;
 
 const sharedCheckMs = 1000;
 
+/** The shortest pause that BullMQ treats as a rate limit. */
+const startPauseMs = 1;
+
 export class BackendWorker extends BackendGetters {
   readonly minimumBlockTimeout = 0.001;
   /** The last claim found a job, or a wait has reported one. Otherwise a claim reads first, and usually writes nothing. */
@@ -57,6 +60,8 @@ export class BackendWorker extends BackendGetters {
   );
   /** The size of the largest recent result. */
   #resultBytes = 0;
+  /** Jobs claimed since `#mustStartJobs` last interrupted the claims. BullMQ may not have started them yet. */
+  #recentClaims = 0;
 
   async moveToActive(token: string, name?: string): Promise<unknown[]> {
     const { running, producers } = this.connection.client;
@@ -69,6 +74,7 @@ export class BackendWorker extends BackendGetters {
     await (this.#started ??= producers.settled());
     const worker = this.#claimant(token, name);
     if (worker === undefined) return [];
+    if (this.#mustStartJobs()) return [null, 0, startPauseMs, 0];
     const request = { queue: this.qualifiedName, worker, nowMs: Date.now() };
     const { connection } = this;
     running.add(1);
@@ -216,6 +222,18 @@ export class BackendWorker extends BackendGetters {
     await super.close(force);
   }
 
+  /**
+   * BullMQ fills all free slots before it starts any of their jobs, unless a rate limit interrupts it. If commits are slow,
+   * the claims never reach the limit, and `concurrency` jobs would start together. So every `max` claims are followed by
+   * a pause, which lasts until the next turn of the event loop, when their handlers have been called.
+   */
+  #mustStartJobs(): boolean {
+    const { limiter, concurrency = 1 } = this.options;
+    if (!limiter || concurrency <= limiter.max || this.#recentClaims < limiter.max) return false;
+    this.connection.client.caller.clock.soon(() => (this.#recentClaims = 0));
+    return true;
+  }
+
   /** After the first, rare checks for stalled jobs begin at whole seconds, so that those of a process share a read. */
   async #untilSharedCheck(): Promise<void> {
     const { clock, closing } = this.connection.client.caller;
@@ -316,6 +334,7 @@ export class BackendWorker extends BackendGetters {
       await new Promise<void>((resolve) => this.connection.client.caller.clock.soon(resolve));
     if (!found) return limitMs + dueMs > 0 ? [null, 0, limitMs, dueMs] : [];
     const { id } = found.job;
+    this.#recentClaims += 1;
     if (!this.#held.has(id) && this.closing === undefined) {
       this.#held.add(id);
       this.connection.client.running.workers.add(this.#running);
