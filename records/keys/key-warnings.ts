@@ -6,6 +6,8 @@ export class KeyWarnings {
   readonly #logger: Logger | undefined;
   #hasReportedValue = false;
   #hasReportedStore = false;
+  /** The number of limiters with the default prefix, by window. */
+  readonly #limiters = new Map<number, number>();
 
   constructor(logger: Logger | undefined) {
     this.#logger = logger;
@@ -21,6 +23,17 @@ export class KeyWarnings {
       { call, path: `value${steps.join('')}`, type: lost.kind },
       'a value is stored only in part; convert it to JSON',
     );
+  }
+
+  /** Limiters have no name, and processes may create them in any order, so only a prefix can separate their counters. */
+  noteDefaultLimiter(windowMs: number): void {
+    const count = (this.#limiters.get(windowMs) ?? 0) + 1;
+    this.#limiters.set(windowMs, count);
+    if (count === 2)
+      this.#logger?.warn(
+        { windowMs },
+        'two rate limiters with the same window share their counters; pass a prefix to createRateLimitStore for each',
+      );
   }
 
   /** Keyv 5 passes a store's errors only to its `error` listeners, which are optional. */

@@ -63,6 +63,13 @@ export class LockRequest {
     this.#leaseMs = leaseMs;
   }
 
+  /** Whether the holder's lease has lapsed. After a blocked event loop, that is so before its signal is aborted. */
+  get isLost(): boolean {
+    const reason = this.#holding?.reason;
+    if (reason !== undefined) return reason.code === 'DEADLINE';
+    return this.#ticket !== undefined && this.#leftMs(this.#ticket) <= 0;
+  }
+
   async acquire(
     ifAvailable: boolean,
     signal: AbortSignal,

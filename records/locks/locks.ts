@@ -37,6 +37,9 @@ type Held = Pick<Lock, 'fence' | 'signal'>;
 const leaseMsDefault = 10_000;
 const [leaseMsMin, leaseMsMax] = [1000, 24 * 60 * 60 * 1000];
 
+/** A callback that runs this long while its own process waits for the lock may be waiting for itself. */
+const deadlockCheckMs = 30_000;
+
 const lockOptionTypes: OptionTypes<LockOptions> = {
   mode: { what: "'exclusive'", accepts: (value) => value === 'exclusive' },
   signal: optionTypes.signal,
@@ -97,7 +100,7 @@ export class Locks {
       if (waiting.reason !== undefined) throw waiting.reason;
       const leaseMs = options.leaseMs ?? leaseMsDefault;
       const request = new LockRequest(this[internal], this.#turns, this.#presence, name, leaseMs);
-      return await this.#run(request, options, waiting.signal, (held) =>
+      return await this.#run(name, request, options, waiting.signal, (held) =>
         callback(held && { name, mode: 'exclusive', ...held }),
       );
     } finally {
@@ -134,12 +137,13 @@ export class Locks {
   }
 
   async #run(
+    name: string,
     request: LockRequest,
     { ifAvailable = false }: LockOptions,
     signal: AbortSignal,
     callback: (lock: Held | null) => unknown,
   ): Promise<unknown> {
-    const { running } = this[internal];
+    const { running, logger } = this[internal];
     let lock: Held | null;
     try {
       lock = await this.#counted(untilAborted(request.acquire(ifAvailable, signal), signal));
@@ -149,12 +153,39 @@ export class Locks {
     }
     if (lock === null) return callback(null);
     running.add(1);
+    const stopChecks = this.#checkForDeadlock(name, lock.signal);
     try {
       return await callback(lock);
     } finally {
+      stopChecks();
+      if (request.isLost)
+        logger?.warn(
+          { lock: name, fence: lock.fence },
+          'a lock was lost before its callback ended; check its signal or fence, or raise leaseMs',
+        );
       await keepingAlive(request.release());
       running.add(-1);
     }
+  }
+
+  /**
+   * Warns once if this process waits behind its own holder for long. Only an AsyncLocalStorage could tell that the
+   * callback made the request, and that slows down every promise on Node.js 20. Returns a function that ends the checks.
+   */
+  #checkForDeadlock(name: string, lost: AbortSignal): () => void {
+    const { caller, logger } = this[internal];
+    const check = (): void => {
+      if (this.#requests.get(name) === 1) timer = caller.clock.after(deadlockCheckMs, check);
+      else
+        logger?.warn(
+          { lock: name },
+          'a request waits for a lock that this process holds; locks are not reentrant, so do not await one inside its own callback',
+        );
+    };
+    let timer = caller.clock.after(deadlockCheckMs, check);
+    const stop = (): void => timer.cancel();
+    lost.addEventListener('abort', stop);
+    return stop;
   }
 }
 

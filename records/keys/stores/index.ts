@@ -85,7 +85,7 @@ export async function createRateLimitStore(
   checkOptions('createRateLimitStore', options, storeTypes);
   const { prefix = 'rate-limit/' } = options;
   const { space, clock } = await prepare('createRateLimitStore', loglog, prefix);
-  return new RateLimitStore(space, clock);
+  return new RateLimitStore(space, clock, options.prefix === undefined);
 }
 
 /** Resolves with the option `storage` of NestJS's `ThrottlerModule`. The default prefix is `throttler/`. */
