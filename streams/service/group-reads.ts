@@ -146,6 +146,8 @@ export interface LeasedAppends {
   readonly path: string;
   readonly id: number;
   readonly contentType: string;
+  /** Set if the stream has a TTL or an expiry time. Nodes of 0.10.0 and earlier omit it. */
+  readonly expires?: true;
   readonly lengths: readonly number[];
 }
 
@@ -207,7 +209,11 @@ function appendsAt(
   if (position < stream.start) return [noAppends, Buffer.alloc(0)];
   const countMax = position < singleUntil ? 1 : leaseAppendsMax;
   const { bytes, lengths } = readPage(data, stream, position, leaseBytesMax, countMax);
-  return [{ path, id, contentType: stream.contentType, lengths }, bytes];
+  const expires = (stream.ttlSeconds ?? stream.expiresMs) !== undefined;
+  return [
+    { path, id, contentType: stream.contentType, lengths, ...(expires && { expires }) },
+    bytes,
+  ];
 }
 
 export interface LogLag extends GroupLag {

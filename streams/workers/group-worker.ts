@@ -7,9 +7,11 @@ import { LogLogError } from '../../proto/errors.js';
 import { callError } from '../api/call-errors.js';
 import type { StreamService } from '../service/stream-service.js';
 import type { GroupIdentity } from '../state/groups.js';
+import { DeliveredAppend } from './delivery.js';
 import { FailureLog } from './failure-log.js';
 import type { LaneContext } from './lane.js';
 import { Lane } from './lane.js';
+import { handleLetter } from './late-letters.js';
 import type { Lease } from './lease.js';
 import type { Registered } from './registry.js';
 import { identityOf } from './registry.js';
@@ -41,6 +43,7 @@ export class GroupWorker implements StreamWorker {
   /** Leases and claims in flight. */
   #suspects = 0;
   #isScheduled = false;
+  #hasReportedExpiry = false;
   #closing: Promise<void> | undefined;
 
   constructor(
@@ -62,7 +65,11 @@ export class GroupWorker implements StreamWorker {
       service,
       clock,
       random,
-      handler,
+      handler: (delivery) =>
+        DeliveredAppend.isLetter(delivery)
+          ? handleLetter(service, delivery.offset, () => handler(delivery))
+          : handler(delivery),
+      onExpiringStream: (path) => group.trim && this.#warnOfExpiry(path),
       leaseMs,
       backoffMs,
       attemptsMax: Math.min(attempts, Number.MAX_SAFE_INTEGER),
@@ -80,6 +87,7 @@ export class GroupWorker implements StreamWorker {
       },
       onDeleted: (error) => this.#stop(error),
     };
+    this.#warnIfSecondWorker();
     service.workers.add(this);
     this.#addLanes(logs);
     followGroup(service, {
@@ -109,6 +117,11 @@ export class GroupWorker implements StreamWorker {
     });
     this.#dispatch();
     const closed = untilAborted(this.#closing, deadline.signal).catch(() => {
+      if (this.#running > 0 && options.timeoutMs === undefined && signal === undefined)
+        this.#service.logger?.warn(
+          { group: this.group.name },
+          'worker.close has timed out, so running appends are delivered again; do not await it inside a handler, or raise timeoutMs',
+        );
       this.#abortLeases(new LogLogError('CLOSED', 'the worker is closing'));
       const timer = this.#service.clock.after(abortGraceMs, () => this.#drained.resolve());
       return this.#closing?.finally(() => timer.cancel());
@@ -119,6 +132,29 @@ export class GroupWorker implements StreamWorker {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.close();
+  }
+
+  /** A hot reload cannot be told from an application that wants two workers, so the first one continues. */
+  #warnIfSecondWorker(): void {
+    const others = [...this.#service.workers].filter(
+      (each) =>
+        #closing in each && each.#closing === undefined && each.group.token === this.group.token,
+    );
+    if (others.length === 1)
+      this.#service.logger?.warn(
+        { group: this.group.name },
+        'this process already has a worker of the group, which keeps its handler; after a hot reload, keep the worker in globalThis and close it first',
+      );
+  }
+
+  /** A group with `trim` uses its streams as queues, whose appends should remain until they are handled. */
+  #warnOfExpiry(path: string): void {
+    if (this.#hasReportedExpiry) return;
+    this.#hasReportedExpiry = true;
+    this.#service.logger?.warn(
+      { group: this.group.name, path },
+      'a stream of a group with trim can expire with its waiting appends; create it without ttlSeconds or expiresAt',
+    );
   }
 
   #addLanes(logs: Registered['logs']): void {

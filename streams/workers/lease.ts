@@ -30,6 +30,7 @@ import { isJson, offsetToken } from '../state/stream-record.js';
 import { isLetterKey } from '../state/work-items.js';
 import { DeliveredAppend } from './delivery.js';
 import { describeFailure, storedStack } from './failure-text.js';
+import { isLateLetterFailure } from './late-letters.js';
 import type { Delivery } from './worker-options.js';
 
 /** After this time a lease starts no further append, so that one backlog does not hold a slot indefinitely. */
@@ -51,6 +52,7 @@ export interface LeaseContext extends RetryPolicy {
   readonly keepsLetters: boolean;
   readonly handler: (delivery: Delivery) => unknown;
   readonly isClosing: () => boolean;
+  readonly onExpiringStream: (path: string) => void;
   readonly report: (error: unknown, delivery?: Delivery) => void;
 }
 
@@ -155,6 +157,7 @@ export class Lease {
     }
     const sliceEndMs = clock.monotonicMs() + sliceMs;
     const { path, contentType } = appends;
+    if (appends.expires === true) this.#context.onExpiringStream(path);
     const hasMessages = isJson(contentType);
     const isLetter = isLetterKey(this.key);
     let nextOffset = offsetToken(appends, this.#position);
@@ -205,7 +208,8 @@ export class Lease {
     }
     const failure = { error: describeFailure(error), end: this.#position + data.length };
     const delayMs = retryDelayMs(this.#attempts, this.#context, random.fraction());
-    if (delayMs !== undefined) this.#finish({ outcome: 'release', failure, delayMs });
+    if (delayMs !== undefined && !isLateLetterFailure(error))
+      this.#finish({ outcome: 'release', failure, delayMs });
     else {
       if (keepsLetters && data.length <= letterBytesMax) this.letter = data;
       const stack = storedStack(error);
