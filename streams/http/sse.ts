@@ -11,6 +11,7 @@ import type { CatchUp, ResolvedOffset, StreamPage } from '../service/read-operat
 import { isJson } from '../state/stream-record.js';
 import { nextPage, piecesOf, rangeOf } from './catch-up-body.js';
 import { DataEncoder, dataFields } from './data-events.js';
+import { onServerClosing } from './closing-servers.js';
 import type { HttpContext, StreamAccess } from './http-context.js';
 import { demand } from './http-context.js';
 import type { Transfer } from './http-memory.js';
@@ -106,6 +107,7 @@ export class SseReader {
       ...(isBinary && { 'stream-sse-data-encoding': 'base64' }),
     });
     this.#lifetime = clock.after(connectionMsMax, () => this.#expire());
+    onServerClosing(clock, this.#response, () => this.#disconnect());
     this.#response.once('close', () => {
       this.#stop();
       this.#releaseUnsent();

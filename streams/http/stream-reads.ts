@@ -15,6 +15,7 @@ import { isJson, isOffsetOf } from '../state/stream-record.js';
 import { cacheHeaders, isNotModified, prefersGzip } from './caching.js';
 import { catchUpBody, nextPage, pageStart, pieceBytes, rangeOf } from './catch-up-body.js';
 import { fetchRequestOf } from './fetch-request.js';
+import { onServerClosing } from './closing-servers.js';
 import type { HttpContext, Permission, StreamAccess } from './http-context.js';
 import type { FromEnd, ReadStart } from './read-query.js';
 import { parseReadQuery } from './read-query.js';
@@ -211,9 +212,15 @@ async function waitForPage(
   const follower = context.service.followers.open(access.path, start, pageBytesMax);
   response.once('close', () => follower.stop());
   const timer = context.service.clock.after(timeoutMs, () => follower.interrupt());
+  let isWaiting = true;
+  onServerClosing(context.service.clock, response, () => {
+    timer.cancel();
+    if (isWaiting) follower.interrupt();
+  });
   try {
     for (;;) {
       const page = await nextPage(context.memory, follower, 'wait', start);
+      isWaiting = page !== undefined;
       // Reporting that there is no new data requires a linearizable read.
       if (page === undefined) return await nextPage(context.memory, follower, 'last', start);
       if (page.bytes.length > 0 || page.stream.isClosed) return page;

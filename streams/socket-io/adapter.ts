@@ -35,6 +35,8 @@ export class StreamAdapter extends Adapter implements Endpoint {
   }
 
   override close(): Promise<void> {
+    // `Server.close` closes its engine next, and throws if the server only emits and so has none.
+    if (this.nsp.name === '/') this.nsp.server.engine ??= { close() {} };
     return this.#instance.detach(this.nsp.name, this);
   }
 

@@ -28,6 +28,8 @@ export interface Namespace {
   readonly name: string;
   readonly sockets: ReadonlyMap<string, ServerSocket>;
   readonly server: {
+    /** Undefined until the server listens or is attached. */
+    engine?: { close(): unknown };
     readonly opts: {
       readonly connectionStateRecovery?: { readonly maxDisconnectionDuration: number };
     };
