@@ -131,8 +131,10 @@ export class Logs {
     checkOptions('retention', retention, retentionTypes);
     checkOptions('retain', options, callOptionTypes);
     return this.#within('changing the retention', options, async (signal) => {
-      const { key } = await findLog(this.#root, name, signal);
-      return changeLog(this.#root, { type: 'retain', key, retention }, signal);
+      const { key, retention: previous } = await findLog(this.#root, name, signal);
+      const log = await changeLog(this.#root, { type: 'retain', key, retention }, signal);
+      this.#warnOfRemovedLimits(log, previous);
+      return log;
     });
   }
 
@@ -198,6 +200,19 @@ export class Logs {
       deleteLog(this.#root, name, undefined, signal),
     );
     this.#onBound(name, undefined);
+  }
+
+  /** A call that sets one limit and omits another was probably meant as an update. One that only omits limits was not. */
+  #warnOfRemovedLimits({ name, retention }: LogInfo, previous: LogRetention): void {
+    const limits = Object.keys(retentionTypes) as (keyof LogRetention)[];
+    const changed = limits.filter((limit) => retention[limit] !== previous[limit]);
+    const removed = changed.filter((limit) => retention[limit] === undefined);
+    if (removed.length === 0 || removed.length === changed.length) return;
+    const { logger, localLogger } = this.#root.environment;
+    (logger ?? localLogger)?.warn(
+      { log: name, removed: Object.fromEntries(removed.map((limit) => [limit, previous[limit]])) },
+      'logs.retain has removed the limits that the call omitted; to keep them, call it again with all limits',
+    );
   }
 
   /** Starting has the default timeout of a call. Only the copying may take any time. */

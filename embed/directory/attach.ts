@@ -6,7 +6,11 @@ import { systemClock } from '../../common/system.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
 import { packageVersion } from '../../proto/generated.js';
 import { resolveOptions } from '../../server/settings/options.js';
-import { checkNotInNodeThread, WorkerThread } from '../thread/worker-thread.js';
+import {
+  checkNotInNodeThread,
+  retryWithoutPreloads,
+  WorkerThread,
+} from '../thread/worker-thread.js';
 import type { Contender } from './attachment-parts.js';
 import { Attachment } from './attachment.js';
 import { linkTo } from './connect.js';
@@ -31,7 +35,8 @@ export async function attach(settings: DirectorySettings, logger: Logger): Promi
   resolveOptions(nodeOptionsOf(settings));
   // By the time of a takeover, the files may belong to another release, which only a new thread could load.
   if (!settings.hasThread) await loadNodeCode();
-  const start = (): Promise<Attachment> => openAttachment(settings, logger);
+  const start = (): Promise<Attachment> =>
+    retryWithoutPreloads(() => openAttachment(settings, logger));
   return settings.isExclusive ? evictingCommand(settings.directory, start) : start();
 }
 

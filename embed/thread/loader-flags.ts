@@ -20,3 +20,11 @@ export function plugAndPlayFlags(execArgv: readonly string[]): string[] {
     return loaderFlags.has(flag) && plugAndPlayFile.test(value) ? [flag, value] : [];
   });
 }
+
+/** Removes the preloads from a value of NODE_OPTIONS, except that of Plug'n'Play. */
+export function withoutPreloads(nodeOptions: string): string {
+  const preload = /(?<=^| )(?:-r|--require|--import)(?:=| +)((?:"(?:\\.|[^"\\])*"|[^ "])+)/g;
+  return nodeOptions.replace(preload, (flag, file: string) =>
+    plugAndPlayFile.test(file.replaceAll('"', '')) ? flag : '',
+  );
+}

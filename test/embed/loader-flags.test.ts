@@ -1,5 +1,5 @@
 import t from 'tap';
-import { plugAndPlayFlags } from '../../embed/thread/loader-flags.js';
+import { plugAndPlayFlags, withoutPreloads } from '../../embed/thread/loader-flags.js';
 
 t.test("a node's thread inherits Yarn's loaders, and no other flag", async (t) => {
   const yarn = ['-r', './.pnp.cjs', '--loader=file:///app/.pnp.loader.mjs'];
@@ -11,4 +11,9 @@ t.test("a node's thread inherits Yarn's loaders, and no other flag", async (t) =
     'file:///app/.pnp.loader.mjs',
   ]);
   t.strictSame(plugAndPlayFlags(others), []);
+});
+
+t.test("only preloads other than Yarn's are removed from NODE_OPTIONS", async (t) => {
+  const kept = '--require "/my app/.pnp.cjs" --no-warnings';
+  t.equal(withoutPreloads(`-r a.cjs --import="./b c.mjs" ${kept} --import d`).trim(), kept);
 });

@@ -93,7 +93,7 @@ t.test('a preloaded module that starts a node does not start threads without end
     const host = new HostProcess(t, directory, evaluate('0'), variables);
     return { status: await host.exited, output: host.output };
   };
-  t.match(await run('true'), { status: 1, output: /NODE_OPTIONS.*only if isMainThread/ });
+  t.strictSame(await run('true'), { status: 0, output: '' });
   t.match(await run('isMainThread'), { status: 0 });
 });
 

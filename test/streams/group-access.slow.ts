@@ -4,10 +4,11 @@ import { join } from 'node:path';
 import t from 'tap';
 import { advisoryMagic, startsWith } from '../../proto/machine-entries.js';
 import { shardNames } from '../../streams/state/routes.js';
-import { connect, Streams } from '../../index.js';
+import { connect, open, Streams } from '../../index.js';
 import { hashOf } from '../server/access/access-fixture.js';
 import { TestAuthority } from '../support/certificates.js';
 import { EmbeddedCluster } from '../support/embedded-cluster.js';
+import { recordedWarnings } from '../support/recorded-warnings.js';
 import { drain, failOn } from './failed-groups.js';
 import { all, codeOf } from './simulated-streams.js';
 
@@ -53,6 +54,23 @@ async function as<Result>(
   await using streams = await Streams.open(client, { replica });
   return await call(streams);
 }
+
+t.test('open does not share an instance between the token functions of two users', async (t) => {
+  const { logger, warnings } = recordedWarnings();
+  const openAs = (name: Name) =>
+    open({
+      cluster: node.address,
+      tls: { ca: tls.ca },
+      token: () => name,
+      handleSignals: false,
+      logger,
+    });
+  await using worker = await openAs('worker');
+  await using reader = await openAs('reader');
+  await t.rejects(reader.streams.create('forbidden'), { code: 'PERMISSION_DENIED' });
+  t.ok((await openAs('worker')) === worker && (await openAs('reader')) === reader);
+  t.equal(warnings(/another token/).length, 1);
+});
 
 const ignore = (): void => {};
 const reads = {
