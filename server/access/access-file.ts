@@ -165,7 +165,7 @@ function logPrefix(place: string, prefix: unknown): string {
   if (isLogPrefix(prefix)) return prefix;
   throw invalid(
     `${place}.logs has ${shown(prefix)}, which no log name starts with; use a prefix without ` +
-      `wildcards, ${defaultLog} for the default log, or '${everyLog}' for all logs`,
+      `wildcards, NAME$ for one log, ${defaultLog} for the default log, or '${everyLog}' for all logs`,
   );
 }
 

@@ -21,7 +21,7 @@ export interface ClientRules {
   readonly rights: ReadonlySet<Right>;
   /** Begins of the names of streams. A client that has them uses these streams over HTTP, and nothing else. */
   readonly streams?: readonly string[];
-  /** Prefixes of log names, `defaultLog` or `everyLog`. The rights apply to these logs only. */
+  /** Prefixes of log names, exact names that end in `$`, `defaultLog` or `everyLog`. The rights apply to these logs only. */
   readonly logs?: readonly string[];
   readonly limits: ClientLimits;
 }
@@ -53,13 +53,38 @@ export const everyLog = '*';
 
 /** An empty prefix is invalid, so that a missing value in a template does not grant every log. */
 export function isLogPrefix(value: unknown): value is string {
-  return value === defaultLog || value === everyLog || isLogName(value);
+  if (value === defaultLog || value === everyLog) return true;
+  return typeof value === 'string' && isLogName(value.replace(/\$$/, ''));
 }
 
 /** Without `logs`, only the rights of operators extend beyond the default log. */
 export function coversLog({ logs }: ClientRules, right: Right, log: string): boolean {
   if (logs === undefined) return log === defaultLog || right === 'admin' || right === 'observe';
-  return logs.some((prefix) => prefix === everyLog || log.startsWith(prefix));
+  return logs.some((prefix) => matchesLog(prefix, log));
+}
+
+function matchesLog(prefix: string, log: string): boolean {
+  return prefix === everyLog || `${log}$`.startsWith(prefix);
+}
+
+/** Returns the entry that grants a log although it looks like the name of another, as `orders` grants `orders2`. */
+export function looseLogPrefix({ logs }: ClientRules, log: string): string | undefined {
+  const matches = logs?.filter((prefix) => matchesLog(prefix, log));
+  return matches?.every((prefix) => prefix !== log && /[a-z0-9]$/.test(prefix))
+    ? matches[0]
+    : undefined;
+}
+
+/** Returns the entry that grants a stream although it ends inside a word, as `users/1` grants `users/10`. */
+export function looseStreamPrefix({ streams }: ClientRules, path: string): string | undefined {
+  if (streams === undefined) return undefined;
+  const name = canonicalName(path);
+  const matches = streams
+    .map((prefix) => canonicalName(prefix))
+    .filter((prefix) => name.startsWith(prefix));
+  const endsInsideWord = ({ length }: string): boolean =>
+    /^[a-z0-9]{2}$/i.test(name.charAt(length - 1) + name.charAt(length));
+  return matches.every(endsInsideWord) ? matches[0] : undefined;
 }
 
 export function coversStream({ streams }: ClientRules, path: string): boolean {

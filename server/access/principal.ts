@@ -4,7 +4,14 @@ import type { Logger } from '../../common/logger.js';
 import { withKind } from '../../common/logger.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
 import type { ClientRules, Right } from './client-rules.js';
-import { coversLog, coversStream, defaultLog, seesLog } from './client-rules.js';
+import {
+  coversLog,
+  coversStream,
+  defaultLog,
+  looseLogPrefix,
+  looseStreamPrefix,
+  seesLog,
+} from './client-rules.js';
 import type { ClientUsage } from './client-usage.js';
 
 /** Returns the client's current rules; undefined if its credentials are no longer accepted. */
@@ -18,6 +25,8 @@ export interface PrincipalParts {
   /** Reports the principal's current number of open streams. */
   readonly onStreams: (principal: Principal, count: number) => void;
   readonly onDenied: () => void;
+  /** Reports a call that was allowed only by a prefix that was probably meant as a whole name. */
+  readonly onLoosePrefix: (client: string, prefix: string, reason: string) => void;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -53,6 +62,10 @@ export class Principal {
       }
       checkRight(rules, call, right);
       if (log !== undefined) checkLog(rules, right, log);
+      const prefix = log === undefined ? undefined : looseLogPrefix(rules, log);
+      if (prefix === undefined) return;
+      const reason = `'${prefix}' also grants log ${log}; write '${prefix}$' to grant only log ${prefix}, or list ${log} too`;
+      this.#parts.onLoosePrefix(name, prefix, reason);
     });
     const { address, logger } = this.#parts;
     if (right === 'admin') {
@@ -102,6 +115,10 @@ export class Principal {
       checkRight(rules, call, right);
       // Streams belong to the default log, wherever their shards are.
       checkLog(rules, right, defaultLog);
+      const prefix = looseStreamPrefix(rules, path);
+      if (prefix === undefined) return;
+      const reason = `'${prefix}' also grants stream ${path}; write '${prefix}/' to grant only the streams below it`;
+      this.#parts.onLoosePrefix(name, prefix, reason);
     });
   }
 

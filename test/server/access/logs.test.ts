@@ -35,6 +35,7 @@ const clients = {
   shop: { rights, logs: ['shop-'] },
   both: { rights, logs: ['_default', 'shop-'] },
   all: { rights, logs: ['*'] },
+  exact: { rights, logs: ['shop$', 'audit$'] },
   nothing: { rights, logs: [] },
   reader: { rights: ['read'], logs: ['*'] },
   operator: { rights: ['admin'] },
@@ -160,9 +161,55 @@ t.test('removing a prefix ends the streams and waiting reads on that log', async
 t.test('the access file rejects prefixes that cannot match', async (t) => {
   const parse = (more: object): unknown =>
     parseAccessRules({ clients: { a: { rights, ...more } } });
-  for (const prefix of ['', 'shop-*', 'Shop', '_', 'a b', null, ['a']]) {
+  for (const prefix of ['', '$', 'a$$', 'shop-*', 'Shop', '_', 'a b', null, ['a']]) {
     t.throws(() => parse({ logs: [prefix] }), /clients\.a\.logs has .* use a prefix/);
   }
   t.throws(() => parse({ logs: null }), /must be a list/);
   t.throws(() => parse({ logs: ['a'], streams: ['a'] }), /both streams and logs/);
+});
+
+t.test('an entry that ends in $ grants one log', async (t) => {
+  t.same(await results(connectAs('exact')), [denied, denied, 'ok']);
+  const scope = 'read append loglog:logs:shop$ loglog:logs:audit$';
+  t.same(await results(connectAs(await server.issuer.sign('x', { scope }))), [
+    denied,
+    denied,
+    'ok',
+  ]);
+});
+
+t.test('a prefix that looks like a whole name warns once when it grants another', async (t) => {
+  const scopes = {
+    loose: { logs: ['orders'] },
+    meant: { logs: ['orders', 'orders2', 'shop-'] },
+    user: { streams: ['users/1'] },
+  };
+  const file = `${server.accessFile}.prefixes`;
+  const entries = Object.entries(scopes).map(
+    ([name, scope]) => [name, { rights, ...scope, tokens: [hashOf(name)] }] as const,
+  );
+  await writeFile(file, JSON.stringify({ clients: Object.fromEntries(entries) }));
+  const warnings: object[] = [];
+  const logger = { ...quiet, warn: (fields: object) => void warnings.push(fields) };
+  const access = await Access.open({
+    file,
+    nodeUris: '',
+    asksForCertificate: false,
+    clock: systemClock,
+    logger,
+  });
+  t.teardown(() => access.close());
+  const as = async (name: string) =>
+    access.identify({ socket: new Socket(), authorization: `Bearer ${name}` });
+  (await as('loose')).demand('read', 'read', 'orders');
+  for (const log of ['orders2', 'shop-a']) (await as('meant')).demand('read', 'read', log);
+  for (const path of ['users/1', 'users/1/a']) (await as('user')).demandNamed('read', 'read', path);
+  t.same(warnings, []);
+  for (const log of ['orders2', 'orders3']) (await as('loose')).demand('read', 'read', log);
+  (await as('user')).demandNamed('read', 'read', 'users/10');
+  t.equal(warnings.length, 2);
+  t.match(warnings, [
+    { client: 'loose', reason: "log orders2; write 'orders$'" },
+    { client: 'user', reason: "stream users/10; write 'users/1/'" },
+  ]);
 });
