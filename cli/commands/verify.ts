@@ -46,10 +46,7 @@ export function verifyCommand(): Command {
     .addOption(allOption())
     .addOption(jsonOption())
     .addOption(timeoutOption('the whole command'))
-    .addHelpText(
-      'after',
-      examples('loglog verify loglog-data/n1', 'loglog verify s3://bucket/orders'),
-    )
+    .addHelpText('after', examples('loglog verify loglog-data', 'loglog verify s3://bucket/orders'))
     .action((source: string, options: VerifyCommandOptions) =>
       withinDeadline(options.timeout, (signal) => verifySelected(source, options, signal)),
     );

@@ -351,7 +351,10 @@ export async function checkEmpty(
     names.includes('n1') &&
     (await loadIdentity(disk, join(directory, 'n1')).catch(() => undefined))
   ) {
-    const reason = `${directory} contains n1, the data directory of a node, as 'loglog dev' creates it; choose another directory with --data, LOGLOG_DATA or the option directory`;
+    const renaming = directory.endsWith('loglog-data')
+      ? ', or stop that cluster and rename its directory to loglog-dev, where it is found too'
+      : '';
+    const reason = `${directory} contains n1, the data directory of a node, as 'loglog dev' creates it; choose another directory with --data, LOGLOG_DATA or the option directory${renaming}`;
     throw new LogLogError('DIRECTORY_NOT_EMPTY', reason);
   }
   const kept = names.includes(replicasDirectoryName)

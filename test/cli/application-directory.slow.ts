@@ -1,6 +1,6 @@
 /** Commands that were meant for a development cluster, run where an application keeps its data. */
 import { spawn } from 'node:child_process';
-import { mkdir, readdir, rm } from 'node:fs/promises';
+import { mkdir, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
 import { freeBasePort } from '../../cli/serve/local-cluster.js';
@@ -96,7 +96,7 @@ t.test('dev creates nothing inside a data directory, and its advice works', asyn
   const refusal =
     /^error: DIRECTORY_NOT_EMPTY .*loglog-data is the data directory of an application/;
   for (const [flags, cwd] of [
-    [[], project],
+    [['--data', 'loglog-data'], project],
     [['--data', 'loglog-data/a/b'], project],
     [[], directory],
   ] as const) {
@@ -107,16 +107,27 @@ t.test('dev creates nothing inside a data directory, and its advice works', asyn
   }
   t.same(await readdir(directory, { recursive: true }), before);
 
-  const child = spawn(process.execPath, [loglogProgram, ...dev, '--data', 'loglog-dev'], {
-    cwd: project,
-  });
-  const ended = resultOf(child);
-  await new Printed(child).match(/Ctrl-C/).finally(() => child.kill('SIGTERM'));
-  await ended;
+  const runDev = async (cwd: string): Promise<void> => {
+    const child = spawn(process.execPath, [loglogProgram, ...dev], { cwd });
+    const ended = resultOf(child);
+    await new Printed(child).match(/Ctrl-C/).finally(() => child.kill('SIGTERM'));
+    await ended;
+  };
+  await runDev(project);
   const ofDev = join(project, 'loglog-dev');
   await t.rejects(open({ directory: ofDev, handleSignals: false }), {
     code: 'DIRECTORY_NOT_EMPTY',
     message: /as 'loglog dev' creates it; choose another directory/,
   });
   t.same(await readdir(ofDev), ['n1']);
+
+  const earlier = await temporaryDirectory(t);
+  const options = { directory: join(earlier, 'loglog-data'), handleSignals: false };
+  await rename(ofDev, options.directory);
+  await runDev(earlier);
+  t.same(await readdir(earlier), ['loglog-data'], 'the cluster of an earlier release is found');
+  await t.rejects(open(options), /rename its directory to loglog-dev/);
+  await rename(options.directory, join(earlier, 'loglog-dev'));
+  await runDev(earlier);
+  await t.resolves((await open(options)).close());
 });
