@@ -1,5 +1,6 @@
 /** `loglog recover`: rebuilds a cluster from one surviving node. */
 import { Command } from 'commander';
+import { existsSync } from 'node:fs';
 import { access } from 'node:fs/promises';
 import { join } from 'node:path';
 import { systemClock, systemRandom } from '../../common/system.js';
@@ -24,6 +25,7 @@ import type { LogSelection } from '../shared/log-selection.js';
 import { adoptionAdvice, allOption, LogFailures } from '../shared/log-selection.js';
 import { describeError, printLines, warn } from '../shared/output.js';
 import { parsePath } from '../../common/paths.js';
+import { warnOfStreamOffsets } from '../shared/stream-offsets.js';
 
 const archiveTimeoutMs = 30_000;
 
@@ -66,6 +68,7 @@ export function recoverCommand(): Command {
       const owner = await ownerOf(join(options.data, 'identity'));
       try {
         await recover(options);
+        if (existsSync(join(options.data, 'streams'))) warnOfStreamOffsets();
       } finally {
         await handOver(options.data, owner);
       }

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { isUrl } from '../../common/parse/archive-url.js';
 import { parseTimeOrAge } from '../../common/parse/time.js';
 import { parsePath } from '../../common/paths.js';
+import { isShardName } from '../../common/stream-names.js';
 import { loadMarker } from '../../embed/restore-marker.js';
 import { LogLogError } from '../../proto/errors.js';
 import type {
@@ -34,6 +35,7 @@ import { adoptionAdvice, allOption, LogFailures, warnOfOmitted } from '../shared
 import { printLines, warn, withProgress } from '../shared/output.js';
 import { sourceEnvironment } from '../shared/stored-logs.js';
 import { checkBackupPath, isNamedLog, prepareDestination } from './restore/paths.js';
+import { warnOfStreamOffsets } from '../shared/stream-offsets.js';
 
 interface RestoreCommandOptions extends JsonOption, LogSelection {
   readonly data?: string;
@@ -111,6 +113,7 @@ async function restore(source: string, options: RestoreCommandOptions): Promise<
     await restoreNamedLog(sourceEnvironment, request, log, observer);
     await beforeOpening();
     if (!json) await printLines(adoptionAdvice(log));
+    if (isShardName(log)) warnOfStreamOffsets();
     return;
   }
   const namedLogs = namesNode && !all ? await namedLogsFor(request) : 'all';
@@ -131,6 +134,8 @@ async function restore(source: string, options: RestoreCommandOptions): Promise<
   if (contents && !namesNode)
     await reportContents(options, request, restored, contents, origin?.lastTimeMs);
   else await reportNode(options, request, outcome);
+  // Unless the node has run, it is unknown whether there are streams.
+  if (contents === undefined || (contents.application?.streams ?? 0) > 0) warnOfStreamOffsets();
   failures.check('restore', `${repeat} before starting the node`);
 }
 

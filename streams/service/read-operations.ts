@@ -355,7 +355,21 @@ async function continueRead<Result>(
 }
 
 function startOf(data: StreamData, stream: StreamRecord, offset: string): number {
-  return offset === 'now' ? stream.tail : positionOf(data, stream, offset);
+  if (offset === 'now') return stream.tail;
+  // `apply` also uses positionOf, so its messages cannot change.
+  if (
+    /^\d{16}_\d{16}$/.test(offset) &&
+    isOffsetOf(stream, offset) &&
+    offset > offsetToken(stream, stream.tail)
+  ) {
+    const remedy =
+      'if the cluster was restored or recovered, read again from -1, because a retry can skip messages';
+    throw new Rejected(
+      'INVALID_ARGUMENT',
+      `offset ${offset} is beyond the end of the stream; ${remedy}`,
+    );
+  }
+  return positionOf(data, stream, offset);
 }
 
 function rangeEnd(data: StreamData, stream: StreamRecord, limit: number): number {

@@ -16,6 +16,7 @@ const at = (path: string): string => join(root, path);
 const modeOf = async (path: string) => (await stat(at(path))).mode & 0o777;
 const copy = (from: string, to: string) => cp(at(from), at(to), { recursive: true });
 const names = '--id n1 --cluster-name loglog';
+const onlyOffsetsWarning = /^warning: stream offsets .* from offset -1\n$/;
 process.umask(0o022);
 await chmod(root, 0o755);
 
@@ -76,7 +77,8 @@ t.test(
 
 t.test('spelling out the defaults restores every log', async (t) => {
   const { stdout, stderr } = await loglog(`restore first --data spelled ${names} --json`);
-  t.same([Object.keys(JSON.parse(stdout) as object), stderr], [['endOffset'], '']);
+  t.same(Object.keys(JSON.parse(stdout) as object), ['endOffset']);
+  t.match(stderr, onlyOffsetsWarning);
   t.same(await ordersIn('spelled'), ['tea']);
 
   await order('spelled', 'undone');
@@ -101,7 +103,7 @@ t.test(
   async (t) => {
     await copy('first', 'earlier');
     await rm(at('earlier/sites'));
-    t.equal((await loglog(`restore earlier --data whole ${names}`)).stderr, '');
+    t.match((await loglog(`restore earlier --data whole ${names}`)).stderr, onlyOffsetsWarning);
     await rm(at('earlier/logs'), { recursive: true });
     t.match(
       (await loglog(`restore earlier --data stepwise ${names}`)).stderr,
@@ -164,7 +166,7 @@ t.test('volume snapshots and the application share one backup', async (t) => {
   }
   await inApplication('shop', () => loglog('backup nightly --data shop'));
   t.match((await loglog('backup nightly --data monday')).stdout, '; 0 B copied');
-  t.equal((await loglog('restore nightly --data staging')).stderr, '');
+  t.match((await loglog('restore nightly --data staging')).stderr, onlyOffsetsWarning);
   t.same(await ordersIn('staging'), ['tea', 'monday', 'tuesday']);
 });
 
@@ -231,4 +233,23 @@ t.test('a wrong path is not reported as damage, and creates nothing', async (t) 
   ])
     await t.rejects(loglog(`restore ${line}`), { message: `CONFIG_INVALID ${reason}` });
   await t.rejects(stat(at('wrong')), { code: 'ENOENT' });
+});
+
+t.test('the operator and the reader learn that a saved stream offset is lost', async (t) => {
+  await inApplication('chats', ({ streams }) =>
+    streams.create('chat', { contentType: 'text/plain' }),
+  );
+  await loglog('backup of-chats --data chats');
+  const { nextOffset: from } = await inApplication('chats', ({ streams }) =>
+    streams.append('chat', 'lost'),
+  );
+  t.match((await loglog('restore of-chats --data rewound')).stderr, onlyOffsetsWarning);
+  await t.rejects(
+    inApplication('rewound', ({ streams }) => streams.read('chat', { from }).next()),
+    { code: 'INVALID_ARGUMENT', message: /restored or recovered, read again from -1/ },
+  );
+  t.match(
+    (await loglog('recover --data chats --id n1 --accept-loss-of loglog')).stderr,
+    onlyOffsetsWarning,
+  );
 });
