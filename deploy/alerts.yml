@@ -47,8 +47,8 @@ groups:
         annotations:
           summary: 'The replica of log {{ $labels.log }} on {{ $labels.instance }} is not running'
           description: >-
-            Search the log of the node for "a replica has failed", correct the cause, and restart the
-            node. If the other replicas are healthy, you can instead stop the node, remove the
+            Search the log of the node for "a replica has failed", and correct the cause.
+            If the other replicas are healthy, you can instead stop the node, remove the
             directory logs/KEY (see `loglog logs list --json`), and start it; it copies the log again.
 
       - alert: LogLogDiskFillsUp

@@ -14,8 +14,11 @@ import { RunningReplica } from './running-replica.js';
 /** The time that an operator has to copy the files of a log that was deleted by mistake. */
 export const deletionDelayMs = 3_600_000;
 
-/** A full disk is the only failure that is retried before the node restarts. */
 const fullDiskRetryMs = 4000;
+
+/** The delay doubles with each other failure, because opening a damaged replica can read much of its log. */
+const retryMsMin = 10_000;
+const retryMsMax = 300_000;
 
 const lostState =
   'replica has lost its state; unless the log has a quorum without it, recover an intact replica, restore the log ' +
@@ -39,6 +42,7 @@ export class HostedReplica {
   #record: LogRecord | undefined;
   #failure: LogLogError | undefined;
   #retryDueMs = 0;
+  #retryMs = retryMsMin;
   #opening: AbortController | undefined;
   /** Steps run one at a time. */
   #work: Promise<void> | undefined;
@@ -225,13 +229,21 @@ export class HostedReplica {
     await running.stop();
   }
 
+  #nextRetryMs({ code }: LogLogError): number {
+    if (code === 'RESOURCE_EXHAUSTED') return fullDiskRetryMs;
+    // A failed sync is never retried, and a failed assertion may concern state that the replicas share.
+    if (code === 'DISK_FAILED' || code === 'INTERNAL') return Infinity;
+    const delayMs = this.#retryMs;
+    this.#retryMs = Math.min(2 * delayMs, retryMsMax);
+    return delayMs;
+  }
+
   #fail(cause: unknown): void {
     const error = asLogLogError(cause);
     if (error.code === this.#failure?.code) return;
     this.#failure = error;
     const { clock, settings, onDiskFailed, onChange } = this.#context;
-    this.#retryDueMs =
-      error.code === 'RESOURCE_EXHAUSTED' ? clock.monotonicMs() + fullDiskRetryMs : Infinity;
+    this.#retryDueMs = clock.monotonicMs() + this.#nextRetryMs(error);
     const fields = {
       log: this.record?.name ?? this.#label?.name,
       code: error.code,
