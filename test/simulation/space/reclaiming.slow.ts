@@ -393,6 +393,23 @@ t.test(
 );
 
 t.test(
+  'keepHistory removes the default size limit of a shard, but not a later one',
+  simulated({ isOld: true }, async (t, small) => {
+    const [shard = ''] = await small.on().shard('old/', { logs: 1 });
+    await small.admin.changeMembers({ type: 'finalize' });
+    const retentionAfterRestart = async () => {
+      small.crash('n1');
+      await small.restart('n1', { keepHistory: true });
+      await small.cluster.sleep(5000);
+      return (await small.admin.logs.list()).logs[0]?.retention;
+    };
+    t.same(await retentionAfterRestart(), {});
+    await small.admin.logs.retain(shard, { retainBytes: 256 * MiB });
+    t.same(await retentionAfterRestart(), { retainBytes: 256 * MiB });
+  }),
+);
+
+t.test(
   'keepHistory on one node keeps all logs whole, also after the option is forgotten',
   simulated({ size: 3 }, async (t, small) => {
     const { admin, cluster } = small;
