@@ -40,12 +40,16 @@ export interface RetentionParts {
 interface Due {
   readonly before: number;
   readonly reason: string;
+  /** Set if deleting every old segment cannot free the space that `retainFreeBytes` asks for. */
+  readonly isOutOfReach?: boolean;
 }
 
 export class Retention implements RemovalPolicy {
   readonly #parts: RetentionParts;
   readonly #ages: SegmentAges;
   #isDeferred = false;
+  /** `isOutOfReach` of the previous removal. */
+  #wasOutOfReach = false;
   #neededUntilMs = 0;
   /** Since when a node gets the log from its beginning; null if none does. */
   #waitingSinceMs: number | null = null;
@@ -93,10 +97,16 @@ export class Retention implements RemovalPolicy {
     this.#parts.onDeferred();
   }
 
-  #report({ before: firstOffset, reason }: Due): void {
+  #report({ before: firstOffset, reason, isOutOfReach = false }: Due): void {
     const { archiver, logger } = this.#parts;
     if (archiver.isEnabled) return;
     logger.info({ firstOffset, reason }, 'removed old entries');
+    if (isOutOfReach && !this.#wasOutOfReach)
+      logger.warn(
+        { reason },
+        'other files fill the disk, so all old entries are being removed; free space or lower --retain-free',
+      );
+    this.#wasOutOfReach = isOutOfReach;
     const cursors = this.#cursorsBefore(firstOffset).map(([name]) => name);
     if (cursors.length > 0) logger.warn({ cursors }, 'removed entries that a cursor has not read');
   }
@@ -197,7 +207,8 @@ export class Retention implements RemovalPolicy {
     );
     if (freeBytes >= wantedBytes) return undefined;
     const reason = `${freeBytes} bytes are free, and retainFreeBytes is ${retainFreeBytes}`;
-    return { before: store.log.firstOffset + wantedBytes - freeBytes, reason };
+    const before = store.log.firstOffset + wantedBytes - freeBytes;
+    return { before, reason, isOutOfReach: before > (store.log.segments.at(-1) ?? 0) };
   }
 
   async #observeAges(): Promise<void> {

@@ -66,6 +66,8 @@ export class Trimmer {
   #committed: CommittedTrim | null = null;
   #isRunning = false;
   #isDelayed = false;
+  /** Whether the warning about a trim that a full disk blocks has been logged. */
+  #isBlocked = false;
   /** What reads or deletes old segments; never rejects. */
   #last: Promise<unknown> = Promise.resolve();
   #retry: Timer | null = null;
@@ -137,6 +139,7 @@ export class Trimmer {
     // A trim that waits for readers is not replaced by a later one, which they might never reach.
     if (this.#committed === null || (this.#committed.trim !== trim && !this.#isDelayed))
       this.#committed = { trim, end: store.commitOffset };
+    this.#warnIfBlocked(trim);
     // Before the trim is on this disk, a power cut would take it away, and what it deletes with it. Of a log
     // that grows all the time, the newest batches never are.
     if (this.#committed.end > store.durableOffset || this.#isStopped || this.#retry !== null)
@@ -160,6 +163,18 @@ export class Trimmer {
   stop(): void {
     this.#isStopped = true;
     this.#retry?.cancel();
+  }
+
+  /** A follower that holds the trim only in memory gets no base from its leader, because it seems to lack nothing. */
+  #warnIfBlocked({ offset }: Trim): void {
+    const { store, logger } = this.#parts;
+    const isBlocked = store.log.isDiskFull && offset > store.durableOffset;
+    if (isBlocked && !this.#isBlocked)
+      logger.warn(
+        { firstOffset: offset },
+        'the disk is too full to record a trim; add space or restart this node',
+      );
+    this.#isBlocked = isBlocked;
   }
 
   /** A trim deletes the segments that another one would read. */

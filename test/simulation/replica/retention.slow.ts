@@ -15,7 +15,12 @@ const otherBytesMax = 64 * 1024;
 async function started(node: Partial<NodeOptions>, diskRoomBytes = Infinity) {
   const removals: string[] = [];
   const warnings: object[] = [];
-  const warn = (fields: object) => void ('cursors' in fields && warnings.push(fields));
+  const messages: string[] = [];
+  const warn = (fields: object, message: string) => {
+    messages.push(message);
+    if ('cursors' in fields) warnings.push(fields);
+  };
+  const countWarnings = (text: string) => messages.filter((each) => each.includes(text)).length;
   const info = (fields: object, message: string) => {
     if (message === 'removed old entries' && 'reason' in fields)
       removals.push(String(fields.reason));
@@ -26,7 +31,14 @@ async function started(node: Partial<NodeOptions>, diskRoomBytes = Infinity) {
     diskRoomBytes,
     diskDelayMs: () => 1,
   });
-  return { cluster, client: cluster.client(), clock: cluster.clock, removals, warnings };
+  return {
+    cluster,
+    client: cluster.client(),
+    clock: cluster.clock,
+    removals,
+    warnings,
+    countWarnings,
+  };
 }
 
 /** 400 kB/s: the disks take 1 ms for each operation. */
@@ -171,13 +183,17 @@ t.test('entries are removed when the newest of their segment is too old', async 
 t.test('old entries make room before the disk is full', async (t) => {
   const diskRoomBytes = 20 * segmentBytes;
   const retainFreeBytes = 8 * segmentBytes;
-  const { cluster, client, clock, removals } = await started({ retainFreeBytes }, diskRoomBytes);
+  const { cluster, client, clock, removals, countWarnings } = await started(
+    { retainFreeBytes },
+    diskRoomBytes,
+  );
   for (let round = 0; round < 10; round += 1) {
     await clock.run(append(cluster, client, 20));
     await clock.pass(3000);
     for (const { disk } of cluster.nodes) t.ok(disk.usedBytes <= diskRoomBytes - retainFreeBytes);
   }
   t.match(removals[0], /^\d+ bytes are free, and retainFreeBytes is 524288$/);
+  t.equal(countWarnings('other files'), 0);
   await cluster.close();
 });
 
@@ -228,5 +244,50 @@ t.test('a clock that was a year behind does not make recent entries expire', asy
     await cluster.clock.pass(5000);
     t.equal((await node.status()).firstOffset, 0);
   }
+  await cluster.close();
+});
+
+t.test('a limit on free space that the log cannot meet warns once', async (t) => {
+  const { cluster, client, clock, countWarnings } = await started(
+    { retainFreeBytes: 50 * segmentBytes },
+    40 * segmentBytes,
+  );
+  for (let round = 0; round < 3; round += 1) {
+    await clock.run(append(cluster, client, 20));
+    await clock.pass(3000);
+  }
+  t.equal(countWarnings('other files fill the disk'), 1);
+  await cluster.close();
+});
+
+t.test('a new named log without limits warns if the nodes have one', async (t) => {
+  for (const [options, count] of [
+    [{ retainAgeMs: 60_000 }, 1],
+    [{}, 0],
+  ] as const) {
+    const { cluster, client, clock, countWarnings } = await started(options);
+    await clock.pass(2000);
+    await clock.run(client.logs.create('limited', { retention: { retainAgeMs: 60_000 } }));
+    for (let i = 0; i < 2; i += 1) await clock.run(client.logs.create('unlimited'));
+    t.equal(countWarnings('do not apply to named logs'), count);
+    await cluster.close();
+  }
+});
+
+t.test('a follower that is too full for a trim asks for a restart, which frees it', async (t) => {
+  const { cluster, client, clock, countWarnings } = await started({});
+  await clock.run(append(cluster, client, 60));
+  await cluster.settled();
+  const [follower] = cluster.others(await cluster.leader());
+  follower.disk.roomBytes = follower.disk.usedBytes;
+  await clock.run(append(cluster, client, 120));
+  const { firstOffset } = await clock.run(client.trim((await clock.run(client.end())).end));
+  await clock.pass(20_000);
+  t.equal((await follower.status()).firstOffset, 0);
+  t.equal(countWarnings('too full to record a trim'), 1);
+  follower.crash();
+  await clock.run(follower.start());
+  await cluster.settled();
+  t.equal((await follower.status()).firstOffset, firstOffset);
   await cluster.close();
 });
