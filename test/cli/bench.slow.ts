@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import t from 'tap';
-import { connect } from '../../index.js';
+import { connect, open } from '../../index.js';
 import { ProcessCluster } from '../support/process-cluster.js';
 import { atQuickSize } from '../support/sizes.js';
 import { stableLeaderFlags } from '../support/stable-leader.js';
@@ -124,4 +124,31 @@ t.test('an interrupted bench removes its cluster', { skip: atQuickSize }, async 
   t.equal(stdout.length, 0);
   t.match(JSON.parse(stderr), { error: { code: 'CANCELLED' } });
   t.same(benchDirectories(), []);
+});
+
+t.test('bench leaves no entry beside the keys of an application', async (t) => {
+  const directory = await temporaryDirectory(t);
+  await using application = await open({ directory, handleSignals: false });
+  await application.keys.set('a', 1);
+  for (const [kind, flag] of [
+    ['append', '--concurrency'],
+    ['tail', '--rate'],
+  ] as const) {
+    const { status, stderr } = await new Shell().run([
+      'bench',
+      kind,
+      flag,
+      '5',
+      '--seconds',
+      '1',
+      '--data',
+      directory,
+    ]);
+    t.equal(status, 0, stderr);
+  }
+  t.equal(
+    (await new Shell().run(['tail', '--records', 'hide', '--data', directory])).stdout.length,
+    0,
+  );
+  t.same((await application.client.logs.list()).logs, []);
 });
