@@ -76,7 +76,11 @@ export class ClusterClock {
       problem === 'apart'
         ? 'clock skew detected; timestamping entries with the time of the other nodes'
         : 'the clock is behind the last entry; reusing its timestamp until the clock catches up';
-    this.#logger.warn({ aheadMs: Math.round(aheadMs) }, message);
+    const reason = 'no lock, lease or stream expires until then; if this clock is slow, correct it';
+    this.#logger.warn(
+      { aheadMs: Math.round(aheadMs), ...(problem === 'behind' && { reason }) },
+      message,
+    );
   }
 }
 

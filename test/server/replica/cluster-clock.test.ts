@@ -75,7 +75,9 @@ t.test('a node alone takes its clock, and says when the log is ahead of it', asy
   const lastMs = own.wallMs + 400 * daysMs;
   t.equal(clock.next(lastMs), lastMs);
   t.equal(clock.next(lastMs), lastMs);
-  t.match(warnings, [{ aheadMs: -400 * daysMs, message: /behind the last entry/ }]);
+  t.match(warnings, [
+    { aheadMs: -400 * daysMs, message: /behind the last entry/, reason: /no lock/ },
+  ]);
   t.equal(warnings.length, 1);
 });
 
