@@ -1,13 +1,12 @@
 /** Connects a command to its target: a cluster, a running application, or the data directory of a stopped one. */
 import { existsSync } from 'node:fs';
-import { dirname, join, resolve } from 'node:path';
+import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from '../../client/connect.js';
 import { printable } from '../../common/printable.js';
 import type { DirectoryClient } from '../../embed/directory/connect.js';
 import type { Client } from '../../index.js';
 import { LogLogError } from '../../proto/errors.js';
-import { devDirectoryName, holdsDevCluster } from '../serve/dev-directory.js';
 import type { IdentityOptions } from './identity-options.js';
 import { identityOf } from './identity-options.js';
 import { warn } from './output.js';
@@ -26,7 +25,7 @@ export interface TargetOptions extends IdentityOptions {
   readonly cluster: readonly string[];
   /** Takes precedence over `cluster`. */
   readonly data?: string | undefined;
-  /** The default directory, if its application is stopped. It is the target unless `cluster` responds and takes precedence. */
+  /** The default directory, if its application is stopped. It is the target unless `cluster` responds. */
   readonly stoppedData?: string | undefined;
   /** The directory in LOGLOG_DATA, if no other target is named. `cluster` is used only if it belongs to that directory. */
   readonly variableData?: string | undefined;
@@ -57,43 +56,25 @@ export async function targetOf(options: TargetOptions): Promise<Target> {
       cause: error,
     });
   }
-  const directory = variableData ?? stoppedData;
-  const isClusterMeant = variableData === undefined ? precedesStopped : mayServe;
-  if (directory === undefined || (await isClusterMeant(client, directory))) return { client };
+  if (variableData === undefined && stoppedData !== undefined)
+    await noteCluster(client, stoppedData);
+  if (variableData === undefined || (await mayServe(client, variableData))) return { client };
   await client.close();
-  return attachTo(directory, options);
+  return attachTo(variableData, options);
 }
 
 /** A command can connect more than once. */
-let hasNamedCluster = false;
+let hasNotedCluster = false;
 
-/** Returns false for the development cluster of another project, which only happens to be running. */
-async function precedesStopped(client: Client, directory: string): Promise<boolean> {
+/** Says that the cluster has taken precedence over a stopped application, unless it serves that directory. */
+async function noteCluster(client: Client, directory: string): Promise<void> {
   const { belongsTo } = await import('../../embed/directory/served-directory.js');
-  if ((await belongsTo(client, directory)) !== false) return true;
-  const hasOwnDevCluster = holdsDevCluster(join(dirname(directory), devDirectoryName));
-  if (!hasOwnDevCluster && (await clusterNameOf(client)) === 'dev') return false;
-  if (!hasNamedCluster)
-    process.stderr.write(
-      'note: using the running cluster; for the stopped application, add --data loglog-data\n',
-    );
-  hasNamedCluster = true;
-  return true;
-}
-
-/** Only the reply with the base of the log has the name. Undefined if this client may not read it. */
-async function clusterNameOf(client: Client): Promise<string | undefined> {
-  const { clusterId, nodes } = await client.status({ timeoutMs: callTimeoutMs });
-  const address = nodes.find(({ reachable }) => reachable)?.address;
-  if (address === undefined) return undefined;
-  const connection = client.environment.transport.open(address);
-  return connection.service
-    .readBase({ position: 0, clusterId }, AbortSignal.timeout(callTimeoutMs))
-    .then(
-      ({ clusterName }) => clusterName,
-      () => undefined,
-    )
-    .finally(() => connection.close());
+  if (hasNotedCluster || (await belongsTo(client, directory).catch(() => undefined)) !== false)
+    return;
+  hasNotedCluster = true;
+  process.stderr.write(
+    'note: using the running cluster; for the stopped application, add --data loglog-data\n',
+  );
 }
 
 /**

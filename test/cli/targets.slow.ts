@@ -5,7 +5,7 @@ import t from 'tap';
 import { freeBasePort } from '../../cli/serve/local-cluster.js';
 import { withClient } from '../../cli/shared/command-options.js';
 import { quiet } from '../../common/logger.js';
-import { Node, open } from '../../index.js';
+import { open } from '../../index.js';
 import { ConsoleSocket } from '../console/console-socket.js';
 import { until } from '../support/embedded-cluster.js';
 import { owned } from '../support/processes.js';
@@ -79,30 +79,4 @@ t.test('an open console does not make a stopped application healthy', async (t) 
   await application.close();
   for (const each of [ofLaterConsole, worstFinding])
     await until('the finding', async () => (await each()) === 'Application stopped');
-});
-
-t.test('a stopped application precedes the development cluster of another project', async (t) => {
-  const parent = await temporaryDirectory(t);
-  const dataOf = (project: string): string => join(parent, project, 'loglog-data');
-  for (const project of ['own', 'other'])
-    await (await open({ ...options, directory: dataOf(project) })).close();
-  const start = (clusterName: string, path: string) =>
-    Node.start({
-      id: 'n1',
-      clusterName,
-      directory: join(parent, path),
-      listen: '127.0.0.1:0',
-      logger: quiet,
-    });
-  await using dev = await start('dev', 'own/loglog-dev/n1');
-  await using served = await start('shop', 'served');
-  const chosenFor = (project: string, { address }: Node, opensStopped = true): Promise<string> =>
-    withClient(
-      { cluster: [address ?? ''], stoppedData: dataOf(project), opensStopped },
-      async (_client, attached) => attached?.directory ?? 'cluster',
-    );
-  t.equal(await chosenFor('other', dev), dataOf('other'));
-  await t.rejects(chosenFor('other', dev, false), /no application on this host/);
-  t.equal(await chosenFor('own', dev), 'cluster');
-  t.equal(await chosenFor('other', served), 'cluster');
 });

@@ -120,7 +120,9 @@ export const uses: Readonly<Record<string, Recipe['use']>> = {
   'stores.md: throttler.mts': page(/^200 hello\n$/),
   'stores.md: cache.mjs': { kind: 'script', output: '1.08\n' },
   'log.md: deposit.mjs': { kind: 'script', output: '' },
-  'log.md: balances.mjs': excluded('needs the events of deposit.mjs; manual/tutorial.slow.ts runs both'),
+  'log.md: balances.mjs': excluded(
+    'needs the events of deposit.mjs; manual/tutorial.slow.ts runs both',
+  ),
   'tutorial.md: notes.mjs': { kind: 'script', output: 'hello\n' },
   'tutorial.md: app.mjs': page(/^200 please log in\n$/),
   'tutorial.md: worker.mjs': excluded(
