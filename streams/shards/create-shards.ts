@@ -9,7 +9,7 @@ import { hostsOf } from '../../host/router.js';
 import { shown } from '../../common/option-types.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { ListLogsReply } from '../../proto/logs.js';
-import { logsMax, replicasPerNodeMax } from '../../proto/logs.js';
+import { logsMax, replicasPerNodeMax, shardRetainBytesDefault } from '../../proto/logs.js';
 import { hasCode, Rejected } from '../state/rejected.js';
 import { shardNames } from '../state/routes.js';
 import type { Perform } from '../service/operations.js';
@@ -20,7 +20,7 @@ import { streamsService } from '../routing/relay-frames.js';
 import { anyStreamIn } from './unrouted-shard.js';
 
 /** Bounds a shard while the cluster neither reclaims nor keeps its history; otherwise the leader ignores it. */
-const retention = { retainBytes: 256 * 2 ** 20 };
+const retention = { retainBytes: shardRetainBytesDefault };
 
 /** How long a node that has just opened its streams may take to announce that. */
 const announceMs = 3000;
