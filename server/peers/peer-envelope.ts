@@ -29,7 +29,11 @@ const submessages = schema.submessages('PeerMessage');
 const byKind = new Map(submessages.map((each) => [each.field, each]));
 const byTag = new Map(submessages.map((each) => [each.tag, each]));
 
-export function encodeEnvelope<Of extends Kind>(term: number, kind: Of, fields: Sparse<Fields<Of>>): Buffer {
+export function encodeEnvelope<Of extends Kind>(
+  term: number,
+  kind: Of,
+  fields: Sparse<Fields<Of>>,
+): Buffer {
   const submessage = byKind.get(kind);
   const isUsual = Number.isInteger(term) && term > 0 && term <= usualTermMax;
   if (submessage === undefined || !isUsual) return wireMessage.encode({ term, [kind]: fields });

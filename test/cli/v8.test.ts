@@ -4,7 +4,11 @@ import { heapFits, youngGrowthFlag } from '../../cli/shared/garbage.js';
 import { v8Flags, warmthFlags } from '../../cli/shared/v8.js';
 
 t.test('this Node.js knows every flag that it is given', async (t) => {
-  const flags = [...v8Flags(process.versions.v8), ...warmthFlags(process.versions.v8), youngGrowthFlag(false)];
+  const flags = [
+    ...v8Flags(process.versions.v8),
+    ...warmthFlags(process.versions.v8),
+    youngGrowthFlag(false),
+  ];
   const { status, stderr } = spawnSync(process.execPath, [...flags, '--eval', '']);
   t.equal(stderr.toString(), '');
   t.equal(status, 0);
