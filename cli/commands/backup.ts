@@ -53,8 +53,6 @@ async function backUp(
   const selection: BackupSelection = log === undefined ? whole : { log };
   await prepareLocation(backup, log, data);
   const outcome = await runBackup(sourceEnvironment, source, backup, selection, {
-    onNameReused: (name, kept) =>
-      warn(`the backup of an earlier log named ${name} was moved to ${kept}`),
     async onCopied(name, directory, { from, end, kept }) {
       if (kept !== undefined)
         warn(

@@ -1,7 +1,5 @@
 /** One run of `loglog backup`, whatever its source: it locks and checks the directory, and updates each selected log. */
-import { dirname, join } from 'node:path';
 import { LogLogError } from '../../proto/errors.js';
-import { loadManifest } from '../log/backup-manifest.js';
 import type { LogState } from '../log/log-state.js';
 import { describeMissing } from '../log/machine-coverage.js';
 import { OtherHistoryError } from './backup-history.js';
@@ -12,7 +10,7 @@ import type { Claim, Claimant } from './backup-sites.js';
 import { claimBackup, recordSite } from './backup-sites.js';
 import type { BackupSource, BackupUpdate, CopyNamedLogs } from './backup-update.js';
 import { updateBackup } from './backup-update.js';
-import { logLocation, logsInCatalogue, whileLocked } from './named-logs.js';
+import { logLocation, logsInCatalogue } from './named-logs.js';
 import type { OfflineEnvironment } from './offline-log.js';
 
 /** A running cluster or the data directory of a stopped one. Throughout, `log` is undefined for the default log. */
@@ -29,8 +27,6 @@ export type BackupSelection = 'all' | 'readable' | { readonly log: string };
 
 export interface BackupObserver {
   onCopied(log: string | undefined, directory: string, update: BackupUpdate): Promise<void>;
-  /** The backup of an earlier log of this name has moved to the backup directory `kept`. */
-  onNameReused?(log: string, kept: string): void;
 }
 
 export interface BackupOutcome {
@@ -129,30 +125,8 @@ class BackupRun {
     const request = { first: await describe(), describe, claim: this.#claim, copyNamedLogs };
     const update = await updateBackup(this.#environment, directory, request);
     await recordSite(disk, directory, this.#source, update.kept);
-    await this.#setAsideDeletedLogs(directory, update.state);
     await this.#report(undefined, directory, update);
     return namesIn(update.state);
-  }
-
-  /** Frees the names that the backup's own catalogue has given to other logs. */
-  async #setAsideDeletedLogs(backup: string, { catalogue, endOffset }: LogState): Promise<void> {
-    const { disk } = this.#environment;
-    for (const { name, identity } of logsInCatalogue(catalogue)) {
-      const location = logLocation(backup, name);
-      // The update of that log reports a damaged manifest.
-      const manifest = await loadManifest(disk, location).catch(() => undefined);
-      if (manifest === undefined || identity === null || manifest.clusterId === identity.clusterId)
-        continue;
-      // This fails while another run uses the directory. Windows cannot rename it with the lock held.
-      await whileLocked(disk, location, async () => {});
-      const kept = join(backup, `deleted-${endOffset}`);
-      const target = logLocation(kept, name);
-      await disk.makeDirectory(dirname(target));
-      await disk.rename(location, target);
-      await disk.syncDirectory(dirname(target));
-      await disk.syncDirectory(dirname(location));
-      this.#observer.onNameReused?.(name, kept);
-    }
   }
 
   #updateNamedLog(backup: string, log: string): Promise<BackupUpdate> {
@@ -169,12 +143,6 @@ class BackupRun {
     const missing = describeMissing(update.coverage).join('; ');
     if (missing !== '')
       throw new LogLogError('OFFSET_TRIMMED', `the backup is incomplete: ${missing}`);
-    const { missedFrom, from: firstOffset } = update;
-    if (missedFrom === undefined) return;
-    const message =
-      `the entries from offset ${missedFrom} to ${firstOffset} were trimmed before they were backed up; ` +
-      'the backup now continues after them; back up more often, or retain more';
-    throw new LogLogError('OFFSET_TRIMMED', message, { firstOffset });
   }
 }
 

@@ -59,8 +59,6 @@ export interface BackupUpdate {
   readonly coverage: Coverage;
   /** Where the previous backup is now, if it was replaced and has entries that the log no longer has. */
   readonly kept?: string;
-  /** Set if entries from this offset up to `from` were trimmed before any run copied them. */
-  readonly missedFrom?: number;
 }
 
 /** Backs up the named logs in the catalogue of `state` below `directory`. */
@@ -76,8 +74,8 @@ export interface UpdateRequest {
 }
 
 /**
- * The caller holds the lock of `withBackupLock`, and calls `finishRun`. Throws OFFSET_TRIMMED if the log has neither what
- * follows the backup nor the snapshots for a new one, and DATA_CORRUPT if the backup is damaged or has a history that the log may not displace.
+ * The caller holds the lock of `withBackupLock`, and calls `finishRun`. Throws OFFSET_TRIMMED if the log no longer has what
+ * follows the backup, and DATA_CORRUPT if the backup is damaged or has a history that the log may not displace.
  */
 export async function updateBackup(
   environment: OfflineEnvironment,
@@ -102,7 +100,7 @@ export async function updateBackup(
 
 /** Why a backup must be replaced instead of extended. */
 interface Obstacle {
-  readonly obstacle: 'reclaiming' | 'trim' | 'history';
+  readonly obstacle: 'reclaiming' | 'history';
   /** Whether the backup has entries of the application that the log has lost. */
   readonly hasOwnEntries?: boolean;
   readonly cause?: unknown;
@@ -171,7 +169,8 @@ class Backup {
     } else if (!isEmpty(copy)) {
       if (!continues(copy.state, decodeBase(source.base, 'the base of the log')))
         return { obstacle: 'history' };
-      if (!coversGap(reclaimed, copy.endOffset, firstOffset)) return { obstacle: 'trim' };
+      if (!coversGap(reclaimed, copy.endOffset, firstOffset))
+        throw overtaken(copy.endOffset, firstOffset);
     }
     const hasOwnEntries = await hasApplicationEntry(copy, reclaimed?.from ?? firstOffset);
     return { obstacle: 'reclaiming', hasOwnEntries };
@@ -214,12 +213,6 @@ class Backup {
         }
         await commitReplacement(disk, directory, { history });
         return { ...update, kept: join(directory, history) };
-      }
-      if (previous !== undefined && reason.obstacle === 'trim') {
-        // A backup that can rebuild the state machines must not give way to one that cannot.
-        if (update.coverage.missingMachines.length > 0) throw overtaken(previous.endOffset, from);
-        await commitReplacement(disk, directory, 'keep');
-        return { ...update, kept: keptIn(directory, from), missedFrom: previous.endOffset };
       }
       const keeps =
         previous !== undefined &&

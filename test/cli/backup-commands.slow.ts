@@ -253,22 +253,3 @@ t.test('the operator and the reader learn that a saved stream offset is lost', a
     onlyOffsetsWarning,
   );
 });
-
-t.test('a backup continues after a name is reused, and keeps the deleted log', async (t) => {
-  await inApplication('reusing', ({ client }) => client.logs.create('orders'));
-  await order('reusing', 'old');
-  await loglog('backup reused --data reusing');
-  await inApplication('reusing', async ({ client }) => {
-    await client.logs.delete('orders');
-    await client.logs.create('orders');
-  });
-  await order('reusing', 'new');
-  const { stderr } = await loglog('backup reused --data reusing');
-  const [, kept] = /earlier log named orders was moved to (\S+)/.exec(stderr) ?? [];
-  await loglog('verify reused --all');
-  await loglog('restore reused --data of-reused');
-  t.same(await ordersIn('of-reused'), ['new']);
-  await loglog(`restore ${kept} --log orders --data of-reused ${names}`);
-  await loglog('logs adopt orders --replace --data of-reused');
-  t.same(await ordersIn('of-reused'), ['old']);
-});

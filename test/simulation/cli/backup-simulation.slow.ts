@@ -97,28 +97,12 @@ t.test('entries that only the previous backup has are kept', async (t) => {
   await restoredDisk(site, disk, kept);
 });
 
-t.test(
-  'a gap with an entry of the application fails one run, and keeps both backups',
-  async (t) => {
-    const { site, disk } = await leftBehind();
-    await site.run(site.admin.append('never backed up'));
-    await moveOn(site);
-    await site.run(site.admin.trim(await site.end()));
-    await moveOn(site);
-    await t.rejects(save(site, disk), { code: 'OFFSET_TRIMMED' });
-    t.same(await (await restored(site, disk)).contents(), { old: 'one', new: 'two' });
-    const kept = (await disk.list(backup)).find((name) => name.startsWith('before-'));
-    t.same(await (await restored(site, disk, `${backup}/${kept}`)).contents(), { old: 'one' });
-    await t.resolves(save(site, disk));
-  },
-);
-
-t.test('a log that was trimmed past its snapshots does not displace the backup', async (t) => {
+t.test('a gap with an entry of the application is an error', async (t) => {
   const { site, disk } = await leftBehind();
-  site.killGateway();
-  for (let i = 0; i < 4; i += 1) await site.run(site.admin.append(Buffer.alloc(60_000)));
+  await site.run(site.admin.append('never backed up'));
+  await moveOn(site);
   await site.run(site.admin.trim(await site.end()));
-  await site.pass(40_000);
+  await moveOn(site);
   await t.rejects(save(site, disk), { code: 'OFFSET_TRIMMED' });
   t.same(await (await restored(site, disk)).contents(), { old: 'one' });
 });
