@@ -18,11 +18,13 @@ export const quiet: Logger = { debug() {}, info() {}, warn() {}, error() {} };
  */
 export type MessageKind = 'routine' | 'waiting' | 'started' | 'workerFailure' | 'applicationEntry';
 
-/** A symbol survives the copying of fields, and is omitted from JSON. */
+/** The property is not enumerable, so that no logger prints it. Code that copies fields must pass the kind on. */
 const messageKind: unique symbol = Symbol.for('@loglog/loglog message kind');
 
 export function withKind(kind: MessageKind | undefined, fields: object): object {
-  return kind === undefined ? fields : { ...fields, [messageKind]: kind };
+  return kind === undefined
+    ? fields
+    : Object.defineProperty({ ...fields }, messageKind, { value: kind });
 }
 
 export function kindOf(fields: object): MessageKind | undefined {
