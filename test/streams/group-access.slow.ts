@@ -57,11 +57,12 @@ async function as<Result>(
 
 t.test('open does not share an instance between the token functions of two users', async (t) => {
   const { logger, warnings } = recordedWarnings();
+  let rotation = '';
   const openAs = (name: Name) =>
     open({
       cluster: node.address,
       tls: { ca: tls.ca },
-      token: () => name,
+      token: () => name + rotation,
       handleSignals: false,
       logger,
     });
@@ -69,6 +70,9 @@ t.test('open does not share an instance between the token functions of two users
   await using reader = await openAs('reader');
   await t.rejects(reader.streams.create('forbidden'), { code: 'PERMISSION_DENIED' });
   t.ok((await openAs('worker')) === worker && (await openAs('reader')) === reader);
+  rotation = '-2';
+  t.ok((await openAs('reader')) === reader, 'a rotated token makes no connection');
+  rotation = '';
   t.equal(warnings(/another token/).length, 1);
 });
 
