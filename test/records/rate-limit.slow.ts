@@ -1,4 +1,5 @@
 /** BullMQ's limiter while claims are slower than its rate. */
+import { setTimeout as sleep } from 'node:timers/promises';
 import t from 'tap';
 import { until } from '../support/embedded-cluster.js';
 import { application, bulkOf } from './application.js';
@@ -18,4 +19,17 @@ t.test('a worker with many free slots starts at most max jobs together', async (
   app.worker(handler, { concurrency: 40, limiter: { max: 5, duration: 1 } });
   await until('the jobs', async () => (await queue.getCompletedCount()) === 40);
   t.ok(most <= 5, `${most} jobs started together`);
+});
+
+t.test('finished jobs do not count against the jobs that start together', async (t) => {
+  const app = await application(t);
+  await app.queue().addBulk(bulkOf(6));
+  const limiter = { max: 2, duration: 1 };
+  const worker = app.worker(async () => {}, { autorun: false, concurrency: 5, limiter });
+  for (let id = 1; id <= 6; id += 1) {
+    const job = await worker.getNextJob('token', { block: false });
+    t.equal(job?.id, String(id));
+    await job?.moveToCompleted(undefined, 'token', false);
+    await sleep(5);
+  }
 });

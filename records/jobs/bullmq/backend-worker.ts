@@ -229,6 +229,7 @@ export class BackendWorker extends BackendGetters {
    */
   #mustStartJobs(): boolean {
     const { limiter, concurrency = 1 } = this.options;
+    this.#recentClaims = Math.min(this.#recentClaims, this.#held.size);
     if (!limiter || concurrency <= limiter.max || this.#recentClaims < limiter.max) return false;
     this.connection.client.caller.clock.soon(() => (this.#recentClaims = 0));
     return true;
@@ -332,6 +333,7 @@ export class BackendWorker extends BackendGetters {
     // BullMQ sleeps as soon as it is told of a rate limit, and would not start a job that the same batch has claimed.
     if (limitMs > 0)
       await new Promise<void>((resolve) => this.connection.client.caller.clock.soon(resolve));
+    if (!found) this.#recentClaims = 0;
     if (!found) return limitMs + dueMs > 0 ? [null, 0, limitMs, dueMs] : [];
     const { id } = found.job;
     this.#recentClaims += 1;
