@@ -248,12 +248,26 @@ export class SnapshotSchedule {
       await untilAborted(delay.promise, signal).finally(() => timer.cancel());
     }
     if (isDue()) await reports.announceSnapshot();
+    const refreshes = this.#rivals.map((rival) => rival.#parts.activity.reports.refresh());
+    if (refreshes.length > 0) await Promise.all(refreshes);
     if (!isDue()) return;
     // An incomplete snapshot would only take the space that deletions need.
     const shortage = this.shortage(reports.latest?.snapshotFrees === false && !this.isLost);
     if (shortage !== undefined) this.#explainShortage(shortage);
     else if (!this.#yieldsToOtherLogs) return activity.begin();
     this.#pausedUntilMs = clock.monotonicMs() + unfitPauseMs;
+  }
+
+  /**
+   * The machines that would go first, if the disks cannot hold their snapshots too. With an old report, one of them could
+   * seem not to be due here, while another node begins it.
+   */
+  get #rivals(): SnapshotSchedule[] {
+    const { activity, neighbors = [] } = this.#parts;
+    const { freeBytes = Infinity, reserveBytes = 0 } = activity.reports.latest ?? {};
+    const earlier = [...neighbors].filter((each) => each.logId < this.logId && each.stateBytes > 0);
+    const bytes = earlier.reduce((sum, each) => sum + each.stateBytes, this.stateBytes);
+    return bytes + 2 * reserveBytes > freeBytes ? earlier : [];
   }
 
   /**
