@@ -3,7 +3,8 @@
  * then `open`, `draining` while it only awaits replies, and finally `closed`.
  *
  * grpc-js writes one message of a stream per turn of the event loop. So calls that arrive during a write share the next
- * message, and those that do not fit into it are declined.
+ * message, and those that do not fit into it are declined. So are all of them in a busy process, where another turn could
+ * cost a lease.
  */
 import { listenForAbort } from '../../common/abort-listeners.js';
 import { reasonOf } from '../../common/call-scope.js';
@@ -27,7 +28,10 @@ const cancellationsPerMessageMax = Math.floor(relayMessageBytesMax / idBytes);
 export type RelayMessages = Pick<
   MessageStream<RelayStreamRequest, RelayStreamReply>,
   'onMessage' | 'write' | 'close'
->;
+> & {
+  /** Whether the next turn of the event loop may be far off. */
+  mayBeSlow?(): boolean;
+};
 
 export type CallEnding = 'answered' | 'aborted' | 'lost';
 
@@ -81,6 +85,7 @@ export class RelayStream {
   offer(request: RelayRequest, signal: AbortSignal): Promise<RelayReply> | undefined {
     if (this.#state !== 'open' || this.#calls.size >= streamedCallsMax || signal.aborted)
       return undefined;
+    if (this.#isWriting && this.#messages.mayBeSlow?.() === true) return undefined;
     const trace = currentTrace();
     const unsentBytes = this.#unsentBytes + encodedBytes(request, trace);
     if (unsentBytes > relayMessageBytesMax) return undefined;
