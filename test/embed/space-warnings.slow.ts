@@ -42,7 +42,8 @@ t.test('an entry in the default log causes a warning, whose remedy works', async
     return node?.reachable === true && node.firstOffset > end;
   });
   for await (const { data } of streams.read('kept')) t.equal(data.toString(), 'data');
-  t.same(warnings, []);
+  t.equal(warnings.length, 1);
+  t.match(warnings, [/retention options of a node do not apply to named logs/]);
 });
 
 t.test("the advice for a full disk names root's reserve", async (t) => {

@@ -31,7 +31,9 @@ t.test(
     await printed(cluster, /Ctrl-C/);
     const enter = [
       'nsenter',
-      '-Unt',
+      '--user',
+      '--net',
+      '--target',
       await printed(cluster, /^shell (\d+)$/m),
       '--preserve-credentials',
     ];

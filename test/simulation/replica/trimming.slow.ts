@@ -78,6 +78,7 @@ t.test('a new leader does not deny what the old one has acknowledged', async (t)
   const others = cluster.others(old);
   const { endOffset } = await old.status();
   for (const { id } of cluster.nodes) cluster.peers.slow(id, () => 20);
+  cluster.peers.passes = (from, _to, message) => from !== old.id || !('offeredOffset' in message);
   const { signal } = new AbortController();
   const appending = old.service.append({ entries: [Buffer.from('last')] }, signal);
   await cluster.until('the others to have the entry', async () => {
