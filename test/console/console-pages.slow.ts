@@ -112,6 +112,10 @@ t.test('the console of a development cluster', { skip }, async (t) => {
   });
 
   await t.test('shows where the bytes are', async (t) => {
+    // Only a log with a machine reports its space.
+    await using streams = await Streams.open(client, { replica: false });
+    await streams.create('first');
+    await streams.delete('first');
     await page.goto(`${url}#/logs`);
     const row = page.getByLabel('Disk space').getByRole('row', { name: /^Default log/ });
     await row.waitFor();
