@@ -1,5 +1,5 @@
 /** Protocol buffer messages as plain objects, as the .proto files describe them. */
-import type { INamespace } from 'protobufjs/light.js';
+import type { INamespace, Writer } from 'protobufjs/light.js';
 import protobuf from 'protobufjs/light.js';
 import { assert, LogLogError } from './errors.js';
 import type { MessageParts } from './message-parts.js';
@@ -41,7 +41,7 @@ export interface Submessage {
   readonly field: string;
   readonly tag: number;
   /** Appends the field to the writer's bytes, and returns all of them. */
-  encodeAfter(writer: protobuf.Writer, fields: object): Buffer;
+  encodeAfter(writer: Writer, fields: object): Buffer;
   decode(bytes: Buffer): object;
 }
 
@@ -104,7 +104,7 @@ export class Schema {
       return {
         field,
         tag,
-        encodeAfter(writer: protobuf.Writer, fields: object): Buffer {
+        encodeAfter(writer: Writer, fields: object): Buffer {
           checkIntegers(integers, fields);
           return finish(type.encode(fields, writer.uint32(tag).fork()).ldelim());
         },
@@ -156,7 +156,7 @@ export class Schema {
 }
 
 /** The writer's own buffer and not a copy: the writer is not used again. */
-function finish(writer: protobuf.Writer): Buffer {
+function finish(writer: Writer): Buffer {
   const bytes = writer.finish(true);
   return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
 }

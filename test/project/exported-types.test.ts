@@ -70,6 +70,19 @@ t.test('public signatures name only exported types', async (t) => {
   );
 });
 
+t.test('no public declaration has a default import, which needs esModuleInterop', async (t) => {
+  const paths = new Set(readText('package.json').match(/dist\/[^"*]+\.d\.ts/g));
+  for (const path of paths) {
+    for (const [, from = ''] of textOf(path).matchAll(/(?:from |import\()['"](\.[^'"]+)/g))
+      paths.add(target(path, from));
+  }
+  t.ok(paths.has('dist/proto/wire.d.ts'), 'the search works');
+  t.strictSame(
+    [...paths].filter((path) => /^import (type )?\w+(,| from)/m.test(textOf(path))),
+    [],
+  );
+});
+
 /** Checked by the compiler: `sum` and `names` would be `unknown` if they were not inferred from `initial`. */
 export const inferred = [
   (log: never) =>
