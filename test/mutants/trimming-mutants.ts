@@ -62,9 +62,11 @@ export const trimmingMutations: readonly Mutation[] = [
       `await store.withReserve((target) => saveBase(target, directory, base));
     await store.repair.exclusively(async () => {
       if (trim.offset > store.log.firstOffset) await this.#deleteSegments(trim, end, base.place);
+      await dropBasesBefore(disk, directory, store.log.firstOffset);
     });`,
       `await store.repair.exclusively(async () => {
       if (trim.offset > store.log.firstOffset) await this.#deleteSegments(trim, end, base.place);
+      await dropBasesBefore(disk, directory, store.log.firstOffset);
     });
     await store.withReserve((target) => saveBase(target, directory, base));`,
     ],

@@ -193,8 +193,9 @@ export class Trimmer {
       await store.repair.exclusively(async () => {
         // Another node's base may have replaced the log meanwhile. That log begins later, and must not go back.
         if (trim.offset > store.log.firstOffset) await this.#deleteSegments(trim, end, base.place);
+        // An installation copies and deletes these files too.
+        await dropBasesBefore(disk, directory, store.log.firstOffset);
       });
-      await dropBasesBefore(disk, directory, store.log.firstOffset);
       this.#computed = null;
       if (store.log.firstOffset !== trim.offset) return;
       if (trim.offset <= store.committed.firstOffset)
