@@ -31,6 +31,16 @@ export const incarnationMutations: readonly Mutation[] = [
     'counts another incarnation than the one that was admitted last',
     ['!isCurrent(membershipOf(log), peer, incarnation)', 'false', 'isAdmittedPeer'],
   ),
+  breaks(
+    'incarnations end',
+    'conflict-forgotten',
+    'truncates committed entries when it restarts after a conflict',
+    [
+      'void this.#parts.store.saveCheckpoint().then(() => this.#reportFailure(reason));',
+      'this.#reportFailure(reason);',
+      'Replica',
+    ],
+  ),
   breaks('incarnations are admitted', 'unadmitted-votes', 'votes before it is admitted', [
     'if (!isAdmitted(state))',
     "if (!isAdmitted(state) && message.type !== 'voteRequest')",

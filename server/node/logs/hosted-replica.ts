@@ -7,6 +7,7 @@ import { removeReplica, saveLabel } from '../../identity/replica-label.js';
 import type { LogRecord } from '../../log/catalogue.js';
 import { findRecord, isLive, isSettled, predates } from '../../log/catalogue.js';
 import type { ReplicaReport } from '../../peers/host-report.js';
+import { CommitConflict } from '../../replica/commit-conflict.js';
 import { isSameRetention } from './catalogue-changes.js';
 import type { ReplicaContext } from './running-replica.js';
 import { RunningReplica } from './running-replica.js';
@@ -229,7 +230,10 @@ export class HostedReplica {
     await running.stop();
   }
 
-  #nextRetryMs({ code }: LogLogError): number {
+  #nextRetryMs(error: LogLogError): number {
+    // The replica may hold the last copy of committed entries, which the leader's log could replace.
+    if (error instanceof CommitConflict) return Infinity;
+    const { code } = error;
     if (code === 'RESOURCE_EXHAUSTED') return fullDiskRetryMs;
     // A failed sync is never retried, and a failed assertion may concern state that the replicas share.
     if (code === 'DISK_FAILED' || code === 'INTERNAL') return Infinity;

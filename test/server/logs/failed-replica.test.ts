@@ -25,3 +25,31 @@ t.test('a failed replica is retried with backoff, and returns without a restart'
   await site.pass(20_000);
   t.same(await site.read('audit'), ['first']);
 });
+
+t.test('a replica whose history conflicts is not reopened', async (t) => {
+  const errors: object[] = [];
+  const error = (fields: object, message: string) => {
+    if (message === 'a replica has failed') errors.push(fields);
+  };
+  const site = await LogsCluster.start(3, { node: { logger: { ...quiet, error } } });
+  const { cluster } = site;
+  await site.create('audit');
+  await site.append('audit', 'first');
+  await site.pass(3000);
+  const holder = cluster.node((await site.info('audit')).leader ?? '');
+  // The default log keeps its leader until the revert, so that only the named log diverges.
+  const others = cluster.others(holder);
+  const [down, reverted] = others[0] === (await cluster.leader()) ? [others[1], others[0]] : others;
+  const copy = reverted.disk.snapshot();
+  down.crash();
+  await site.append('audit', 'on two nodes');
+  reverted.crash();
+  cluster.peers.isolate(holder.id, [down.id, reverted.id]);
+  reverted.disk.restore(copy);
+  await site.start(down.id, reverted.id);
+  await site.pass(8000);
+  cluster.peers.heal();
+  await site.pass(30_000);
+  t.equal(holder.failure, null, 'the node keeps running');
+  t.match(errors, { length: 1, 0: { log: 'audit', reason: /Copy this data directory/ } });
+});

@@ -1,6 +1,7 @@
 /** Nodes that were removed, wiped or restored from an older copy mislead neither clients nor peers. */
 import t from 'tap';
 import { quiet } from '../../../common/logger.js';
+import { recover, startAlone } from '../../../testing/disaster-recovery.js';
 import type { ClusterOptions } from '../../../testing/simulated-cluster.js';
 import { SimulatedCluster } from '../../../testing/simulated-cluster.js';
 import { collect } from '../../client/helpers.js';
@@ -53,6 +54,38 @@ t.test('an older copy is detected after the leader has stepped down', async (t) 
   t.equal((await clock.run(collect(client.read({ node: restored.id })))).length, 2);
   await cluster.close();
 });
+
+t.test(
+  'a node keeps committed entries that a reverted member has lost, also after restarts',
+  async (t) => {
+    const { cluster, client, clock } = await started();
+    const leader = await cluster.leader();
+    const [down, reverted] = cluster.others(leader);
+    const copy = reverted.disk.snapshot();
+    down.crash();
+    await clock.run(client.append('on two nodes'));
+    reverted.crash();
+    cluster.peers.isolate(leader.id, [down.id, reverted.id]);
+    reverted.disk.restore(copy);
+    await clock.run(Promise.all([down.start(), reverted.start()]));
+    await clock.pass(8000);
+    cluster.peers.heal();
+    for (let restarts = 0; restarts < 2; restarts += 1) {
+      await cluster.until('the conflict', async () => leader.failure !== null);
+      t.match(leader.failure, { code: 'DATA_CORRUPT', message: /Copy this data directory/ });
+      leader.crash();
+      await clock.run(leader.start());
+    }
+    await recover(cluster, leader);
+    await startAlone(cluster, leader);
+    const entries = await clock.run(collect(cluster.client('later').read()));
+    t.same(
+      entries.map(({ data }) => String(data)),
+      ['first', 'on two nodes'],
+    );
+    await cluster.close();
+  },
+);
 
 t.test('two wiped nodes do not delay a read from the third', async (t) => {
   const { cluster, clock } = await started();
