@@ -88,6 +88,8 @@ export class Gateway {
   readonly #batcher: AppendBatcher;
   readonly #fullLog: FullLog;
   #lastBarrierMs = -Infinity;
+  /** Whether the last TTL renewal found the disk full, so that each outage is reported once. */
+  #isRenewalBlocked = false;
 
   constructor(parts: GatewayParts) {
     this.parts = parts;
@@ -274,8 +276,19 @@ export class Gateway {
   }
 
   /** Resolves with undefined if the log has no disk space. */
-  #touch(path: string, isRead: boolean): Promise<Accepted | undefined> {
-    return this.#fullLog.unlessFull(() => this.submit({ op: 'touch', path, isRead }));
+  async #touch(path: string, isRead: boolean): Promise<Accepted | undefined> {
+    const renews = isRead && streamAt(this.store, path)?.ttlSeconds !== undefined;
+    const touched = await this.#fullLog.unlessFull(() =>
+      this.submit({ op: 'touch', path, isRead }),
+    );
+    if (!renews) return touched;
+    if (touched === undefined && !this.#isRenewalBlocked)
+      this.parts.logger?.warn(
+        { path },
+        'reads cannot renew TTLs on a full disk; free disk space before those streams expire',
+      );
+    this.#isRenewalBlocked = touched === undefined;
+    return touched;
   }
 
   /** Renews or expires a stream on behalf of its live readers. Never rejects: the callers retry periodically. */

@@ -59,8 +59,11 @@ for (const size of [1, 3]) {
     const beganMs = clock.monotonicMs();
     t.ok(await small.run(isIntact(streams, 'renewed', 0)));
     t.ok(clock.monotonicMs() - beganMs < 1000, 'the read does not wait for its renewal');
+    const warnings = () => small.logged.filter((line) => line.includes('cannot renew TTLs'));
+    t.match(warnings(), [/free disk space .*"renewed"/]);
     await clock.pass(40_000);
     await t.rejects(small.run(isIntact(streams, 'renewed', 0)), { code: 'STREAM_NOT_FOUND' });
+    t.equal(warnings().length, 1);
     t.ok(await small.run(isIntact(streams, 'plain', KiB)));
   });
 }
