@@ -40,6 +40,15 @@ const aloneShareMin = 0.75;
 const sampleMsMin = 250;
 const sampleBatchesMin = 2;
 
+/**
+ * If a client's first measured batch takes this long, a descent level by level would take most of a short transfer.
+ * That batch then counts as a sample, and the first trial skips `shared`.
+ */
+const slowBatchMs = 1000;
+
+/** `shared` halves the client's copies, so it cannot beat a level that has gained more than this over `all`. */
+const sharedGainMax = 2;
+
 /** Commits do not wait for the slowest follower, so uploads left over from `all` slow a trial's first sample. */
 const samplesAfterAll = 2;
 
@@ -163,7 +172,9 @@ export class FanOut {
     sample.busyMs += busyMs;
     sample.bytes += bytes;
     sample.batches += 1;
-    if (sample.busyMs < sampleMsMin || sample.batches < sampleBatchesMin) return;
+    const startsSlowly =
+      phase === 0 && this.#rateBefore === 0 && sample.batches === 1 && busyMs >= slowBatchMs;
+    if (!startsSlowly && (sample.busyMs < sampleMsMin || sample.batches < sampleBatchesMin)) return;
     if (sample.bytes < this.#backlogBytes) return;
     this.#sample = { beginMs: nowMs, beginOffset: end, busyMs: 0, bytes: 0, batches: 0 };
     this.#backlogBytesBefore = this.#backlogBytes;
@@ -171,7 +182,8 @@ export class FanOut {
     const rate = sample.bytes / sample.busyMs;
     const isBusy = sample.busyMs >= busyShareMin * (nowMs - sample.beginMs);
     const isAlone = sample.bytes >= aloneShareMin * (end - sample.beginOffset);
-    if (this.#trial === undefined) this.#beginTrial({ rate, isBusy, isAlone }, nowMs);
+    const candidates: readonly Level[] = startsSlowly ? ['leader'] : neighbors[this.#level];
+    if (this.#trial === undefined) this.#beginTrial(candidates, { rate, isBusy, isAlone }, nowMs);
     else this.#judgeTrial(this.#trial, { rate, isBusy, isAlone }, nowMs);
     this.#rateBefore = phase === this.#phase ? rate : 0;
   }
@@ -181,9 +193,13 @@ export class FanOut {
     this.#enter(this.#level);
   }
 
-  #beginTrial({ rate, isBusy, isAlone }: Measured, nowMs: number): void {
+  #beginTrial(
+    candidates: readonly Level[],
+    { rate, isBusy, isAlone }: Measured,
+    nowMs: number,
+  ): void {
     const from = this.#level;
-    const to = neighbors[from].find(
+    const to = candidates.find(
       (level) => nowMs >= this.#pauses[level].untilMs && (isBusy || !isFewer(level, from)),
     );
     if (to === undefined) return;
@@ -207,6 +223,8 @@ export class FanOut {
     const times = Math.max(loser.times, loss / trialCostMax);
     loser.untilMs = nowMs + Math.min(times * (nowMs - trial.beginMs), pauseMsMax);
     loser.times = Math.min(2 * loser.times, pauseTimes.max);
+    if (from === 'all' && this.#level === 'leader' && gain > sharedGainMax)
+      this.#pauses.shared = { ...loser };
     if (hasWon) this.#pauses[this.#level] = noPause();
     else this.#enter(from);
   }

@@ -81,6 +81,23 @@ for (const { followers, clientLink, best, limit } of networks) {
   });
 }
 
+t.test('a stall of the first batches misleads a client only briefly', async (t) => {
+  for (const { followers, clientLink, best } of networks) {
+    const model = new Model(followers, clientLink);
+    model.batchMs = { all: 1500, shared: 1500, leader: 1500 };
+    await model.run(3000);
+    model.batchMs = undefined;
+    await model.run(40_000);
+    t.ok((await model.run(100_000))[best] > 0.9, `${followers} followers: ${best}`);
+  }
+});
+
+t.test('a fast client returns to all uploads if the nodes have very slow links', async (t) => {
+  const model = new Model(2, 100);
+  model.batchMs = { all: 1000, shared: 1500, leader: 2000 };
+  t.ok((await model.run(200_000)).all > 0.9);
+});
+
 t.test('the level follows a link that becomes slow, and fast again', async (t) => {
   const model = new Model(2, 100);
   await model.run(200_000);
