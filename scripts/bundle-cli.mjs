@@ -6,24 +6,34 @@ import { pathToFileURL } from 'node:url';
 import { build } from 'esbuild';
 import { root } from './run-tap.mjs';
 
-/** In a node that lives for seconds, V8's top optimizing tier costs a fifth of the CPU time and does not repay it. */
-const entry = `
-  import { setFlagsFromString } from 'node:v8';
-  setFlagsFromString('--no-opt');
-  await import('./dist/cli/main.js');`;
+/**
+ * Replaces the call of `tuneV8` in the entry point. In a node that lives for seconds, V8's top optimizing tier costs a
+ * fifth of the CPU time and does not repay it. A command on a data directory changes no flag, because its worker thread
+ * could then not use the code cache of the built-in modules.
+ */
+const tuning = `
+  if (process.argv[2] === 'serve' || !process.argv.includes('--data')) {
+    require('node:v8').setFlagsFromString('--no-opt');
+    tuneV8();
+  }`;
 
 /**
- * Keeps paths that are relative to a module, so that `loglog dev` starts its nodes from `dist`.
+ * Keeps paths that are relative to a module, so that `loglog dev` starts its nodes from `dist`. Only the HTTP threads
+ * have an entry point in the bundle.
  *
  * @type {import('esbuild').Plugin}
  */
-const originalUrls = {
-  name: 'original-urls',
+const adaptModules = {
+  name: 'adapt-modules',
   setup(builder) {
     builder.onLoad({ filter: /\.js$/ }, ({ path }) => {
       if (!path.startsWith(join(root, 'dist'))) return undefined;
       const url = JSON.stringify(pathToFileURL(path).href);
-      return { contents: readFileSync(path, 'utf8').replaceAll('import.meta.url', url) };
+      const contents = readFileSync(path, 'utf8')
+        .replaceAll('import.meta.url', url)
+        .replace(`'http-thread-main.js', ${url}`, "'http-thread-main.mjs', import.meta.url")
+        .replace(/^tuneV8\(\);$/m, tuning);
+      return { contents };
     });
   },
 };
@@ -35,8 +45,10 @@ const originalUrls = {
  */
 export async function bundleCli(directory) {
   await build({
-    stdin: { contents: entry, resolveDir: root },
-    entryNames: 'main',
+    entryPoints: ['main.js', 'serve/http-thread-main.js'].map((path) =>
+      join(root, 'dist/cli', path),
+    ),
+    entryNames: '[name]',
     outdir: directory,
     outExtension: { '.js': '.mjs' },
     bundle: true,
@@ -50,7 +62,7 @@ export async function bundleCli(directory) {
     banner: {
       js: "import { createRequire as r } from 'node:module'; const require = r(import.meta.url);",
     },
-    plugins: [originalUrls],
+    plugins: [adaptModules],
     logLevel: 'error',
   });
   symlinkSync(join(root, 'node_modules'), join(directory, 'node_modules'), 'junction');

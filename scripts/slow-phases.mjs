@@ -5,6 +5,7 @@ import { ownProcess } from './run-tap.mjs';
 
 /** These start first, so that no long file is left to run alone. An entry is the beginning of a path below test/. */
 const longestFirst = [
+  'simulation/liveness/',
   'simulation/cluster/sim.',
   'simulation/space/',
   'simulation/disasters/',

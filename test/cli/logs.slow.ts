@@ -1,8 +1,9 @@
 /** `loglog logs` and `--log`, against a development cluster that grows from two nodes to four. */
 import t from 'tap';
-import { freeBasePort, planNodes } from '../../cli/serve/local-cluster.js';
+import { planNodes } from '../../cli/serve/local-cluster.js';
 import { connect } from '../../index.js';
 import { until } from '../support/embedded-cluster.js';
+import { freeBasePort } from '../support/ports.js';
 import { atQuickSize } from '../support/sizes.js';
 import { temporaryDirectory } from '../support/temporary.js';
 import { Printed, resultOf, Shell } from './shell.js';

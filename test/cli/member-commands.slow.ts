@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import t from 'tap';
-import { freeBasePort } from '../../cli/serve/local-cluster.js';
 import { EmbeddedCluster } from '../support/embedded-cluster.js';
+import { freeBasePort } from '../support/ports.js';
 import { temporaryDirectory } from '../support/temporary.js';
 import { Printed, Shell } from './shell.js';
 

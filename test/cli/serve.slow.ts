@@ -5,10 +5,11 @@ import { cp, mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Test } from 'tap';
 import t from 'tap';
-import { freeBasePort, localHost, mainFile } from '../../cli/serve/local-cluster.js';
+import { localHost, mainFile } from '../../cli/serve/local-cluster.js';
 import { open } from '../../index.js';
 import { createSlots } from '../../server/disk/slot-file.js';
 import { systemDisk } from '../../server/disk/system-disk.js';
+import { freeBasePort } from '../support/ports.js';
 import { temporaryDirectory } from '../support/temporary.js';
 import { Printed, resultOf, Shell } from './shell.js';
 

@@ -2,12 +2,12 @@
 import { cp } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
-import { freeBasePort } from '../../cli/serve/local-cluster.js';
 import { withClient } from '../../cli/shared/command-options.js';
 import { quiet } from '../../common/logger.js';
 import { open } from '../../index.js';
 import { ConsoleSocket } from '../console/console-socket.js';
 import { until } from '../support/embedded-cluster.js';
+import { freeBasePort } from '../support/ports.js';
 import { owned } from '../support/processes.js';
 import { temporaryDirectory } from '../support/temporary.js';
 import { Printed, resultOf, Shell } from './shell.js';

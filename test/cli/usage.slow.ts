@@ -3,8 +3,9 @@ import { createServer } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Test } from 'tap';
 import t from 'tap';
-import { freeBasePort, localHost } from '../../cli/serve/local-cluster.js';
+import { localHost } from '../../cli/serve/local-cluster.js';
 import { Node } from '../../index.js';
+import { freeBasePort } from '../support/ports.js';
 import { temporaryDirectory } from '../support/temporary.js';
 import { Shell } from './shell.js';
 

@@ -105,9 +105,7 @@ export async function restored(
   ...flags: string[]
 ): Promise<Contents[]> {
   const cluster = await ProcessCluster.plan(t, 1, ['--streams', '127.0.0.1:0', ...flags]);
-  const target = ['--data', cluster.nodes[0]?.directory ?? '', '--id=n1', '--cluster-name=test'];
-  await loglog(release, 'verify', source, '--all');
-  await loglog(release, 'restore', source, '--all', ...target);
+  await restoreInto(cluster.nodes[0]?.directory ?? '', release, source);
   await cluster.start(release.program);
   await using client = await connect(cluster.addresses, patient);
   await until('four replicas', async () => (await client.logs.list()).unregistered.length === 4);
@@ -120,6 +118,17 @@ export async function restored(
   }
   await cluster.stop();
   return contents;
+}
+
+/** Verifies every log of a backup or archive, and restores them for node n1. */
+export async function restoreInto(
+  directory: string,
+  release: Release,
+  source: string,
+): Promise<void> {
+  const target = ['--data', directory, '--id=n1', '--cluster-name=test'];
+  await loglog(release, 'verify', source, '--all');
+  await loglog(release, 'restore', source, '--all', ...target);
 }
 
 /** The digest of every object, except those of incomplete segments, which are deleted in normal operation. */

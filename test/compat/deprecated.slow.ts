@@ -1,11 +1,12 @@
 /** The API and flags of format 1 builds (commit 9c74c51). */
 import { rm } from 'node:fs/promises';
 import t from 'tap';
-import { freeBasePort, planNodes } from '../../cli/serve/local-cluster.js';
+import { planNodes } from '../../cli/serve/local-cluster.js';
 import { describeError } from '../../cli/shared/output.js';
 import { quiet } from '../../common/logger.js';
 import { errorCodes, LogLogError, Node } from '../../index.js';
 import { Printed, resultOf, Shell } from '../cli/shell.js';
+import { freeBasePort } from '../support/ports.js';
 import { temporaryDirectory } from '../support/temporary.js';
 
 t.test('createIfEmpty, ownProcess and a restart without a name work, with warnings', async (t) => {

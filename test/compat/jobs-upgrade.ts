@@ -9,6 +9,7 @@ import { open } from '../../index.js';
 import { createBackend } from '../../records/jobs/bullmq/index.js';
 import { until } from '../support/embedded-cluster.js';
 import { ProcessCluster } from '../support/process-cluster.js';
+import { sized } from '../support/sizes.js';
 import { temporaryDirectory } from '../support/temporary.js';
 import type { Application } from '../records/application.js';
 import { application } from '../records/application.js';
@@ -97,7 +98,7 @@ export async function underLoad(
   const values: number[] = [];
   let isOver = false;
   const load = async (): Promise<void> => {
-    for (; !isOver; await sleep(50)) {
+    for (; !isOver; await sleep(sized(250, 50))) {
       await write(values.length);
       values.push(values.length);
     }

@@ -1,9 +1,10 @@
 /** The current code and an earlier release built from git history, behind one interface. */
 import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
+import { symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { promisify } from 'node:util';
+import { isDeepStrictEqual, promisify } from 'node:util';
 import type { Test } from 'tap';
 import * as library from '../../index.js';
 import type * as bullmq from '../../records/jobs/bullmq/index.js';
@@ -30,14 +31,11 @@ export const current: Release = {
   root: repositoryRoot,
 };
 
-/**
- * Needs the full git history, and installs the release's locked dependencies into `directory`. The directories in
- * `omitted` are not compiled.
- */
-export async function buildCommit(
+/** Needs the full git history. */
+async function checkOut(
   commit: string,
   directory: string,
-  omitted: readonly string[] = [],
+  omitted: readonly string[],
 ): Promise<void> {
   const archive = join(directory, 'source.tar');
   const paths = ['.', ...omitted.map((path) => `:!${path}`)];
@@ -45,9 +43,48 @@ export async function buildCommit(
     cwd: repositoryRoot,
   });
   await run('tar', ['-xf', archive], { cwd: directory });
+}
+
+async function installDependencies(directory: string): Promise<void> {
   await run('npm', ['ci', '--prefer-offline', '--ignore-scripts', '--include=dev'], {
     cwd: directory,
   });
+}
+
+/** Installs the commit's locked dependencies into `directory`. The directories in `omitted` are not compiled. */
+export async function buildCommit(
+  commit: string,
+  directory: string,
+  omitted: readonly string[] = [],
+): Promise<void> {
+  await checkOut(commit, directory, omitted);
+  await installDependencies(directory);
+  await run(process.execPath, ['scripts/build.mjs'], { cwd: directory });
+}
+
+function lockedDependencies(root: string): unknown {
+  const { packages } = JSON.parse(readFileSync(join(root, 'package-lock.json'), 'utf8'));
+  return { ...packages, '': undefined };
+}
+
+/** Builds the same JavaScript without type checks, and shares the repository's dependencies if they are identical. */
+async function transpileCommit(
+  commit: string,
+  directory: string,
+  omitted: readonly string[],
+): Promise<void> {
+  await checkOut(commit, directory, omitted);
+  if (isDeepStrictEqual(lockedDependencies(directory), lockedDependencies(repositoryRoot)))
+    await symlink(
+      join(repositoryRoot, 'node_modules'),
+      join(directory, 'node_modules'),
+      'junction',
+    );
+  else await installDependencies(directory);
+  const configFile = join(directory, 'tsconfig.json');
+  const config = JSON.parse(readFileSync(configFile, 'utf8'));
+  Object.assign(config.compilerOptions, { noCheck: true, declaration: false });
+  await writeFile(configFile, JSON.stringify(config));
   await run(process.execPath, ['scripts/build.mjs'], { cwd: directory });
 }
 
@@ -102,8 +139,10 @@ export async function withBullmq(release: Release) {
 /** Builds a release once per run. Test files share the result, so they must not write below its `root`. */
 export async function buildRelease(t: Pick<Test, 'teardown'>, name: Version): Promise<Release> {
   const omitted = isAtLeast(name, '0.4.0') ? ['test', 'bench', 'examples'] : [];
+  // `npm run store-release` and `npm run behavior` have no size, and get the complete build.
+  const build = process.env['TEST_SIZE'] === 'quick' ? transpileCommit : buildCommit;
   const directory = await sharedFixture(t, `release-${name}`, (into) =>
-    buildCommit(commits[name], into, omitted),
+    build(commits[name], into, omitted),
   );
   return {
     name,

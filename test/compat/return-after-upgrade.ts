@@ -2,7 +2,7 @@
 import { rename } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Test } from 'tap';
-import { freeBasePort } from '../../cli/serve/local-cluster.js';
+import { freeBasePort } from '../support/ports.js';
 import { temporaryDirectory } from '../support/temporary.js';
 import { application } from '../records/application.js';
 import { codeIn, ManualShell } from '../manual/runbooks/manual.js';

@@ -8,6 +8,7 @@ import { fileURLToPath } from 'node:url';
 import type { Test } from 'tap';
 import { untilCommand } from '../support/embedded-cluster.js';
 import { owned } from '../support/processes.js';
+import { atQuickSize } from '../support/sizes.js';
 import { temporaryDirectory } from '../support/temporary.js';
 import { application } from '../records/application.js';
 import { messagesOf } from '../streams/simulated-streams.js';
@@ -94,7 +95,10 @@ export async function takeTurns(
     t.equal(await ownerSeenBy(attached), serving.child.pid, `${serving.name} serves both`);
     await end(t, owner, how);
     if (how === 'kill') killed.add(owner.name);
+    // The interrupted writes are already in flight. More would only occupy a core until the leases expire.
+    if (atQuickSize !== false) attached.child.send('throttle');
     await untilProgress(site, attached);
+    attached.child.send('unthrottle');
     t.equal(await ownerSeenBy(attached), attached.child.pid, `${attached.name} has taken over`);
     owner = attached;
   }

@@ -1,8 +1,9 @@
 /**
  * A process of any release that writes to streams, keys, jobs and locks of a shared directory without a pause. It obeys
- * the messages `owner` and `close`. Argument: a `WriterPlan`, as JSON.
+ * the messages `owner`, `close`, `throttle` and `unthrottle`. Argument: a `WriterPlan`, as JSON.
  */
 import { appendFileSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { Queue, Worker } from 'bullmq';
 import type * as library from '../../index.js';
 import type * as bullmq from '../../records/jobs/bullmq/index.js';
@@ -25,6 +26,8 @@ export interface JournalEntry {
 
 /** The survivor waits this long for the lock and the jobs of a killed process. */
 const leaseMs = 5000;
+
+const throttledPauseMs = 200;
 
 const plan = JSON.parse(process.argv[2] ?? '') as WriterPlan;
 const { name: writer, directory } = plan;
@@ -54,6 +57,7 @@ const worker = new Worker(
 await streams.create(writer, { contentType: 'application/json' });
 
 let isClosing = false;
+let isThrottled = false;
 // No write has a producer or a job ID, which would hide a repetition. A rejection ends the process.
 const loops = [
   (count: number) => streams.append(writer, [count]).then(() => record('appended', count)),
@@ -66,7 +70,10 @@ const loops = [
       record(signal.aborted ? 'expired' : 'unlocked', fence);
     }),
 ].map(async (write) => {
-  for (let count = 0; !isClosing; count++) await write(count);
+  for (let count = 0; !isClosing; count++) {
+    await write(count);
+    if (isThrottled) await sleep(throttledPauseMs);
+  }
 });
 
 async function close(): Promise<void> {
@@ -79,5 +86,6 @@ async function close(): Promise<void> {
 
 process.on('message', (command) => {
   if (command === 'close') void close();
+  else if (command !== 'owner') isThrottled = command === 'throttle';
   else void node?.status().then(({ processId }) => process.send?.(processId));
 });

@@ -4,6 +4,7 @@ import { quiet } from '../../common/logger.js';
 import type { LogLog } from '../../index.js';
 import { open } from '../../index.js';
 import { until } from '../support/embedded-cluster.js';
+import { threadAtFullSize } from '../support/sizes.js';
 import { application } from '../records/application.js';
 import { addBacklog, backlogOf, nextFence } from '../records/backlog.js';
 import { all, text } from '../streams/simulated-streams.js';
@@ -80,7 +81,7 @@ export async function checkEmbedded(
   jobs: Jobs | null,
 ): Promise<void> {
   {
-    await using loglog = await open({ ...options, directory });
+    await using loglog = await open({ ...options, ...threadAtFullSize, directory });
     const { streams } = loglog;
     t.equal((await firstOffsetOf(loglog)) > 0, isAtLeast(version, '0.4.0'), 'reclaimed history');
     t.match(await streams.groups.list(), [{ name: 'billing', parked: 1 }, { name: 'report' }]);
@@ -92,7 +93,7 @@ export async function checkEmbedded(
     t.same(delivered.toSorted(), [', second', 'first of orders/bad']);
   }
   if (jobs === null) return;
-  const app = await application(t, { ...options, directory });
+  const app = await application(t, { ...options, ...threadAtFullSize, directory });
   t.equal(JSON.stringify(await backlogOf(app.queue())), jobs.backlog);
   t.ok((await nextFence(app)) > jobs.fence);
 }

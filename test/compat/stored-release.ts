@@ -12,12 +12,13 @@ import { connect } from '../../index.js';
 import { largeWriteBytesDefault, largeWritesMin } from '../../server/log/write-mode.js';
 import { entriesOf, fingerprint, untilArchived } from '../server/archive/archive-processes.js';
 import { ProcessCluster } from '../support/process-cluster.js';
+import { sized } from '../support/sizes.js';
 import { temporaryDirectory } from '../support/temporary.js';
 import { repositoryRoot } from '../project/repository.js';
 import { messagesOf, openApplication } from './application.js';
-import { allLogs, restored, startSite, streamFlags } from './archived-shop.js';
+import { allLogs, restored, restoreInto, startSite, streamFlags } from './archived-shop.js';
 import type { Release, Version } from './releases.js';
-import { current, isAtLeast, loglog } from './releases.js';
+import { current, isAtLeast, lastVersion, loglog } from './releases.js';
 import type { Contents } from './shop.js';
 import { emptyContents, patient, Shop } from './shop.js';
 import { checkEmbedded, storeEmbedded } from './stored-embedded.js';
@@ -166,10 +167,17 @@ async function storeArchived(t: Test, release: Release, directory: string): Prom
   return written;
 }
 
-async function checkArchived(t: Test, _: Version, directory: string, written: Contents) {
+async function checkArchived(t: Test, version: Version, directory: string, written: Contents) {
   const url = pathToFileURL(join(directory, 'archive')).href;
-  t.same(await restored(t, current, url, ['older']), [written], 'archive');
-  t.same(await restored(t, current, join(directory, 'backup'), ['older']), [written], 'backup');
+  // Every copy is verified and restored. At quick size, a node serves only those of the oldest and the last release.
+  const isServed = sized(version === '0.2.0' || version === lastVersion, true);
+  for (const [name, source] of Object.entries({
+    archive: url,
+    backup: join(directory, 'backup'),
+  })) {
+    if (isServed) t.same(await restored(t, current, source, ['older']), [written], name);
+    else await t.resolves(restoreInto(join(directory, `from-${name}`), current, source), name);
+  }
   const { addresses } = await serveData(t, directory, [...streamFlags, '--archive', url]);
   await using shop = await Shop.open(current, addresses, join(directory, 'stores'));
   t.same(await shop.read('older'), written, 'data directory and stores');

@@ -1,6 +1,7 @@
 /** `loglog upgrade` after an installation in place, while a process of an earlier release is still running. */
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
+import { cpSync } from 'node:fs';
 import { cp, rm, symlink, writeFile } from 'node:fs/promises';
 import { join, relative } from 'node:path';
 import t from 'tap';
@@ -22,7 +23,7 @@ async function install({ root }: Release, project: string): Promise<void> {
   const [built, dist] = [join(root, 'dist'), join(project, 'dist')];
   const filter = (path: string) => !/^(test|bench)$|\.(map|ts|cache)$/.test(relative(built, path));
   await rm(dist, { recursive: true, force: true });
-  await cp(built, dist, { recursive: true, filter });
+  cpSync(built, dist, { recursive: true, filter });
   await cp(join(root, 'package.json'), join(project, 'package.json'));
 }
 

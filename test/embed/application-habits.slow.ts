@@ -47,6 +47,25 @@ t.test('a disconnected cluster worker finishes its work and ends', async (t) => 
   t.equal(await run(t, { 'main.mjs': main }), 'saved\n0\n');
 });
 
+t.test('a disconnected cluster worker can close its instance and open another', async (t) => {
+  const main = `
+    import cluster from 'node:cluster';
+    import { once } from 'node:events';
+    if (cluster.isPrimary) {
+      cluster.fork().on('message', () => cluster.disconnect()).on('exit', (status) => console.log(status));
+    } else {
+      const first = await open();
+      process.send('ready');
+      await once(process, 'disconnect');
+      await first.close();
+      const second = await open();
+      await second.client.append('a');
+      await second.close();
+      console.log('saved');
+    }`;
+  t.equal(await run(t, { 'main.mjs': main }), 'saved\n0\n');
+});
+
 t.test('the workers of a daemon continue after it has disconnected', async (t) => {
   const main = `(await import('node:child_process')).fork('daemon.mjs');`;
   const daemon = `

@@ -12,6 +12,7 @@ import { sessionsVersion } from '../../streams/state/stream-command.js';
 import { resultOf } from '../cli/shell.js';
 import { all } from '../streams/simulated-streams.js';
 import { loglogProgram } from '../support/program.js';
+import { threadAtFullSize } from '../support/sizes.js';
 import { temporaryDirectory } from '../support/temporary.js';
 
 const root = await temporaryDirectory(t);
@@ -21,7 +22,13 @@ t.beforeEach(() => void (warnings.length = 0));
 
 function openIn(name: string, options = {}): Promise<LogLog> {
   const logger = { ...quiet, warn, error: warn };
-  return open({ directory: join(root, name), handleSignals: false, logger, ...options });
+  return open({
+    directory: join(root, name),
+    handleSignals: false,
+    logger,
+    ...threadAtFullSize,
+    ...options,
+  });
 }
 
 async function loglog(line: string): Promise<string> {

@@ -6,7 +6,7 @@ import t from 'tap';
 import type { OpenOptions } from '../../index.js';
 import { Node } from '../../index.js';
 import { TestAuthority } from '../support/certificates.js';
-import { freePorts, until } from '../support/host-process.js';
+import { freePorts, until, untilCommandSucceeds } from '../support/host-process.js';
 import { temporaryDirectory } from '../support/temporary.js';
 import { loglogCommand, UserProcess } from './directory/user-process.js';
 
@@ -68,7 +68,9 @@ t.test(
     await until('the warning', () => n1.log.some((line) => /^cannot grow.*n2/.test(line)));
     const n2 = await start('n2');
     const replicated = /("nodes":\[("n\d",?){3}\].*?"state":"ready".*){2}/s;
-    await until('three replicas', async () => replicated.test(await onN1('logs list --json')));
+    await untilCommandSucceeds('three replicas', async () =>
+      replicated.test(await onN1('logs list --json')),
+    );
 
     const moves = (await failureOf(onN1('members voters n1'))).match(
       /(?<='loglog )logs \w+ \S+ n1/g,

@@ -10,7 +10,7 @@ import type { LogLog } from '../../index.js';
 import { Node, open } from '../../index.js';
 import { systemDisk } from '../../server/index.js';
 import { loglogProgram } from '../support/program.js';
-import { atQuickSize } from '../support/sizes.js';
+import { atQuickSize, threadAtFullSize } from '../support/sizes.js';
 import { temporaryDirectory } from '../support/temporary.js';
 import { freePorts, until } from '../support/host-process.js';
 import { text, textOf } from '../streams/simulated-streams.js';
@@ -24,7 +24,12 @@ const peers = Object.fromEntries(
 );
 
 async function start(id: string, options: object = { id, peers }): Promise<LogLog> {
-  const instance = await open({ directory: join(root, id), handleSignals: false, ...options });
+  const instance = await open({
+    directory: join(root, id),
+    handleSignals: false,
+    ...threadAtFullSize,
+    ...options,
+  });
   running.set(id, instance);
   return instance;
 }

@@ -1,7 +1,7 @@
 /** A deployment changes the files of the package while its processes run. */
 import { fork, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, readFileSync, statSync } from 'node:fs';
+import { cpSync, existsSync, readFileSync, statSync } from 'node:fs';
 import {
   chmod,
   cp,
@@ -40,7 +40,7 @@ async function install(t: Test) {
   const cwd = await temporaryDirectory(t);
   const [built, dist] = [join(repositoryRoot, 'dist'), join(cwd, 'dist')];
   const filter = (path: string) => !/^(test|bench)$|\.(map|ts|cache)$/.test(relative(built, path));
-  await cp(built, dist, { recursive: true, filter });
+  cpSync(built, dist, { recursive: true, filter });
   await cp(join(repositoryRoot, 'package.json'), join(cwd, 'package.json'));
   await symlink(join(repositoryRoot, 'node_modules'), join(cwd, 'node_modules'), 'junction');
   await writeFile(join(cwd, 'app.js'), program);

@@ -10,6 +10,7 @@ import t from 'tap';
 import type { LogLog, OpenOptions } from '../../index.js';
 import { open } from '../../index.js';
 import { owned } from '../support/processes.js';
+import { sized, threadAtFullSize } from '../support/sizes.js';
 import { temporaryDirectory } from '../support/temporary.js';
 import { freePorts, until } from '../support/host-process.js';
 import { textOf } from '../streams/simulated-streams.js';
@@ -91,7 +92,11 @@ async function start(t: Test, mode: string, body: string) {
   const application = new Application(t, site?.options ?? {}, body);
   await application.printed('ready');
   await site?.join?.();
-  return { application, directory, stored: async () => instances[0] ?? other({ directory }) };
+  return {
+    application,
+    directory,
+    stored: async () => instances[0] ?? other({ directory, ...threadAtFullSize }),
+  };
 }
 
 /** Only its calls keep the process alive after the pause. Nothing closes the instance. */
@@ -239,7 +244,11 @@ t.test('a request for a lock from before the signal is granted after 10 s', asyn
   t.equal((await keys.get('position'))?.value, 1);
 });
 
-for (const call of ["client.append('x')", "streams.append('s', 'x')", "keys.increment('k')"])
+for (const call of [
+  "client.append('x')",
+  ...sized([], ["streams.append('s', 'x')"]),
+  "keys.increment('k')",
+])
   t.test(`${call} from before the signal outlasts a restart of the server`, async (t) => {
     let server: LogLog | undefined;
     const directory = await temporaryDirectory(t, async () => server?.close());
@@ -254,7 +263,7 @@ for (const call of ["client.append('x')", "streams.append('s', 'x')", "keys.incr
     t.equal((await server.keys.get('position'))?.value, 1);
   });
 
-for (const gapMs of [50, 150, 300])
+for (const gapMs of sized([150], [50, 150, 300]))
   t.test(`two processes of a directory exit on signals ${gapMs} ms apart`, async (t) => {
     const body = "process.once('SIGTERM', () => sleep(500).then(loglog.close));";
     const { application: owner, directory } = await start(t, 'alone', body);

@@ -5,14 +5,13 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { writeFile } from 'node:fs/promises';
-import { createServer } from 'node:net';
 import { join } from 'node:path';
 import type { Page } from 'playwright-core';
 import type { Test } from 'tap';
 import t from 'tap';
-import { freeBasePort } from '../../cli/serve/local-cluster.js';
 import { launchBrowser, withoutBrowser } from '../support/browser.js';
 import { installPacked } from '../support/installed-package.js';
+import { freeBasePort } from '../support/ports.js';
 import { atQuickSize } from '../support/sizes.js';
 import { until } from '../support/host-process.js';
 import { readText } from '../project/repository.js';
@@ -59,21 +58,9 @@ class Terminal {
   }
 }
 
-async function isFree(port: number): Promise<boolean> {
-  const server = createServer().listen(port, '127.0.0.1');
-  return once(server, 'listening').then(
-    () => once(server.close(), 'close').then(() => true),
-    () => false,
-  );
-}
-
 /** The page's ports are 770N, 771N and 300N, where N is the number of the node. */
 async function withFreePorts(page: string): Promise<string> {
-  const first = await until('free ports', async () => {
-    const tens = Math.floor((await freeBasePort(3)) / 10);
-    const ports = [0, 1, 2].flatMap((kind) => [1, 2, 3].map((node) => (tens + kind) * 10 + node));
-    return (await Promise.all(ports.map(isFree))).every(Boolean) ? tens : undefined;
-  });
+  const first = (await freeBasePort(3)) / 10;
   return page.replace(/\b(770|771|300)(?=[123]\b|\$1)/g, (prefix) =>
     String(first + ['770', '771', '300'].indexOf(prefix)),
   );

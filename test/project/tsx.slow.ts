@@ -7,7 +7,7 @@ import type { Test } from 'tap';
 import t from 'tap';
 import { EmbeddedCluster } from '../support/embedded-cluster.js';
 import { installPacked } from '../support/installed-package.js';
-import { atQuickSize } from '../support/sizes.js';
+import { atQuickSize, sized } from '../support/sizes.js';
 import { baseVariables } from '../support/host-process.js';
 import { readText } from './repository.js';
 import { docstringExamples } from './snippets.js';
@@ -22,7 +22,11 @@ const { directory: project } = await installPacked(
 const tsx = join(project, 'node_modules', 'tsx', 'dist', 'cli.mjs');
 
 /** The project has no "type": "module", so tsx converts a `.ts` file to CommonJS. */
-const loaders = { node: ['app.mjs'], modules: [tsx, 'app.mts'], commonjs: [tsx, 'app.ts'] };
+const loaders: Record<string, string[]> = {
+  node: ['app.mjs'],
+  ...sized<Record<string, string[]>>({}, { modules: [tsx, 'app.mts'] }),
+  commonjs: [tsx, 'app.ts'],
+};
 
 /** Checks that all loaders print the same, and returns that. */
 async function outputOf(t: Test, name: string, program: () => Promise<string>): Promise<string> {

@@ -7,11 +7,12 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Job } from 'bullmq';
 import type { Test } from 'tap';
 import t from 'tap';
-import { freeBasePort, localHost } from '../../cli/serve/local-cluster.js';
+import { localHost } from '../../cli/serve/local-cluster.js';
 import { open } from '../../index.js';
 import { createBackend } from '../../records/jobs/bullmq/index.js';
 import { dataBytesMax, resultBytesMax, stepsMax } from '../../records/core/limits.js';
 import { until } from '../support/embedded-cluster.js';
+import { freeBasePort } from '../support/ports.js';
 import { temporaryDirectory } from '../support/temporary.js';
 import { application, bulkOf } from './application.js';
 

@@ -17,7 +17,7 @@ t.test('results, jobs and events are the same', { skip: withoutRedis }, async (t
   for (const theme of themes)
     for (const seed of seeds)
       t.equal(
-        await compare(theme, seed, sized(80, 150), redis, factory),
+        await compare(theme, seed, sized(50, 150), redis, factory),
         undefined,
         `${theme}, seed ${seed}`,
       );

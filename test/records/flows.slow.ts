@@ -2,6 +2,7 @@
 import type { FlowJob, Job } from 'bullmq';
 import t from 'tap';
 import { dataBytesMax, flowJobsMax } from '../../records/core/limits.js';
+import { threadAtFullSize } from '../support/sizes.js';
 import { application } from './application.js';
 import { missedByScan } from './overlapping-steps.js';
 
@@ -15,7 +16,7 @@ function flowOf(id: string, count: number, more: Partial<FlowJob> = {}): FlowJob
 }
 
 t.test('a scan misses no child while others complete, go and come', async (t) => {
-  const app = await application(t);
+  const app = await application(t, { temporary: true, ...threadAtFullSize });
   const [queue, flows] = [app.queue(), app.flows()];
   const { job: parent } = await flows.add(flowOf('p', 300));
   const worker = app.worker(null);
@@ -30,7 +31,7 @@ t.test('a scan misses no child while others complete, go and come', async (t) =>
 });
 
 t.test('a cursor continues on another connection, also as text', async (t) => {
-  const app = await application(t);
+  const app = await application(t, { temporary: true, ...threadAtFullSize });
   await app.flows().add(flowOf('p', 25));
   const pages: string[][] = [];
   let cursor = '0';
@@ -50,7 +51,7 @@ t.test('a cursor continues on another connection, also as text', async (t) => {
 });
 
 t.test('getFlow returns children whose ID or prefix has colons', async (t) => {
-  const app = await application(t);
+  const app = await application(t, { temporary: true, ...threadAtFullSize });
   const flows = app.flows();
   const children = [
     node('tenant:order:7', { children: [node('::')] }),
@@ -70,7 +71,7 @@ t.test('getFlow returns children whose ID or prefix has colons', async (t) => {
 });
 
 t.test('a bulk of flows with more jobs than one operation takes is added', async (t) => {
-  const app = await application(t);
+  const app = await application(t, { temporary: true, ...threadAtFullSize });
   const [queue, flows] = [app.queue(), app.flows()];
   const count = Math.ceil(flowJobsMax / 3) + 10;
   const ids = Array.from({ length: count }, (_, index) => `f${index}`);
@@ -85,7 +86,7 @@ t.test('a bulk of flows with more jobs than one operation takes is added', async
 });
 
 t.test('a bulk of flows is atomic if it fits, and otherwise each flow is', async (t) => {
-  const app = await application(t);
+  const app = await application(t, { temporary: true, ...threadAtFullSize });
   const [queue, flows] = [app.queue(), app.flows()];
   const data = 'x'.repeat(dataBytesMax / 2);
   const invalid = node('bad', { children: [node('ok'), { ...node(''), opts: { priority: -1 } }] });
@@ -100,7 +101,7 @@ t.test('a bulk of flows is atomic if it fits, and otherwise each flow is', async
 });
 
 t.test('a parent whose failure is deferred does not count against a limiter', async (t) => {
-  const app = await application(t);
+  const app = await application(t, { temporary: true, ...threadAtFullSize });
   const [queue, flows] = [app.queue(), app.flows()];
   const child = { ...node(''), opts: { failParentOnFailure: true } };
   await flows.add(node('p', { children: [child] }));

@@ -3,9 +3,10 @@
  * reaches the node through the network.
  */
 import assert from 'node:assert/strict';
-import { freeBasePort, localHost } from '../../cli/serve/local-cluster.js';
+import { localHost } from '../../cli/serve/local-cluster.js';
 import { quiet } from '../../common/logger.js';
 import { until } from '../support/embedded-cluster.js';
+import { freeBasePort } from '../support/ports.js';
 import { application, bulkOf } from './application.js';
 
 const [directory = '', count, concurrency, mode] = process.argv.slice(2);

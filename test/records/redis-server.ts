@@ -1,9 +1,7 @@
 /** A Redis server on a loopback port, without persistence. */
 import { spawn, spawnSync } from 'node:child_process';
-import { once } from 'node:events';
-import type { AddressInfo } from 'node:net';
-import { createServer } from 'node:net';
 import type { Test } from 'tap';
+import { freeBasePort } from '../support/ports.js';
 import { owned } from '../support/processes.js';
 import { temporaryDirectory } from '../support/temporary.js';
 
@@ -12,10 +10,7 @@ export const withoutRedis =
 
 export async function startRedis(t: Test): Promise<{ host: string; port: number }> {
   const host = '127.0.0.1';
-  const probe = createServer().listen(0, host);
-  await once(probe, 'listening');
-  const { port } = probe.address() as AddressInfo;
-  await new Promise((resolve) => probe.close(resolve));
+  const port = await freeBasePort(1);
   const flags = ['--bind', host, '--port', String(port), '--save', ''];
   const cwd = await temporaryDirectory(t);
   const server = owned(t, spawn('redis-server', flags, { cwd }));

@@ -9,12 +9,13 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { connect } from 'node:tls';
 import t from 'tap';
-import { freeBasePort, mainFile } from '../../cli/serve/local-cluster.js';
 import { Printed } from '../cli/shell.js';
 import { runExample } from '../manual/examples/run-example.js';
 import type { CertificateFiles } from '../support/certificates.js';
 import { TestAuthority } from '../support/certificates.js';
 import { until } from '../support/embedded-cluster.js';
+import { freeBasePort } from '../support/ports.js';
+import { loglogProgram } from '../support/program.js';
 import { temporaryDirectory } from '../support/temporary.js';
 import { serveArguments, serveNode, severalThreads } from './served-node.js';
 
@@ -134,7 +135,7 @@ t.test('a shutdown ends live readers, and keeps what was acknowledged', async (t
 t.test('a second node cannot use the same port', async (t) => {
   const { host } = new URL((await serveNode(t, severalThreads)).url);
   const args = [...serveArguments, `--streams=${host}`, `--streams-threads=${severalThreads}`];
-  const second = await runExample(t, mainFile, { args });
+  const second = await runExample(t, loglogProgram, { args });
   const [errors, [status]] = await Promise.all([text(second.stderr), once(second, 'exit')]);
   t.match(errors, `address ${host} is already in use`);
   t.not(status, 0);
@@ -144,7 +145,10 @@ t.test('a thread that crashes ends the node with the status of a failure', async
   const preload = join(await temporaryDirectory(t), 'crash.cjs');
   await writeFile(preload, `if (!require('node:worker_threads').isMainThread) throw Error('boom')`);
   const args = [...serveArguments, '--streams=127.0.0.1:0', '--streams-threads=2'];
-  const child = await runExample(t, mainFile, { args, env: { NODE_OPTIONS: `-r ${preload}` } });
+  const child = await runExample(t, loglogProgram, {
+    args,
+    env: { NODE_OPTIONS: `-r ${preload}` },
+  });
   const [errors, [status]] = await Promise.all([text(child.stderr), once(child, 'exit')]);
   t.match(errors, /worker thread "loglog http 1" has exited: Error: boom/);
   t.equal(status, 1);
@@ -153,7 +157,7 @@ t.test('a thread that crashes ends the node with the status of a failure', async
 t.test('the port of the streams is open before the node can report that it is ready', async (t) => {
   const port = await freeBasePort(1);
   const flags = [`--streams=127.0.0.1:${port}`, `--streams-threads=${severalThreads}`];
-  const child = await runExample(t, mainFile, { args: [...serveArguments, ...flags] });
+  const child = await runExample(t, loglogProgram, { args: [...serveArguments, ...flags] });
   await new Printed(child).match(/serves clients/);
   t.equal(await statusOf(`http://127.0.0.1:${port}/v1/stream/a`), 404);
 });

@@ -2,9 +2,10 @@
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Test } from 'tap';
-import { freeBasePort, planNodes } from '../../cli/serve/local-cluster.js';
+import { planNodes } from '../../cli/serve/local-cluster.js';
 import type { Client, NodeOptions } from '../../index.js';
 import { connect, Node } from '../../index.js';
+import { freeBasePort } from './ports.js';
 import { temporaryDirectory } from './temporary.js';
 
 /** Waits until `condition` holds; fails with `what` if it never does. */
@@ -20,7 +21,7 @@ export async function until(
   }
 }
 
-/** For a condition that starts a process. Without the pause, waiting would occupy a core that the nodes need. */
+/** For a costly condition, such as a command or a scrape. Without the pause, waiting would occupy a core that the nodes need. */
 export function untilCommand(
   what: string,
   condition: () => Promise<boolean>,

@@ -3,12 +3,12 @@ import type { ChildProcess } from 'node:child_process';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdir, writeFile } from 'node:fs/promises';
-import type { AddressInfo } from 'node:net';
-import { createServer } from 'node:net';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Test } from 'tap';
+import { clientPorts } from '../../cli/serve/local-cluster.js';
 import { readText } from '../project/repository.js';
+import { freeBasePort } from './ports.js';
 
 const deadlineMs = 90_000;
 
@@ -23,11 +23,7 @@ export const baseVariables = {
 };
 
 export async function freePorts(count: number): Promise<number[]> {
-  const servers = Array.from({ length: count }, () => createServer().listen(0, '127.0.0.1'));
-  await Promise.all(servers.map((server) => once(server, 'listening')));
-  const ports = servers.map((server) => (server.address() as AddressInfo).port);
-  await Promise.all(servers.map((server) => once(server.close(), 'close')));
-  return ports;
+  return clientPorts(await freeBasePort(count), count);
 }
 
 /** Repeats `attempt` while it throws or returns a falsy value. */
@@ -35,9 +31,10 @@ export async function until<T>(
   what: string,
   attempt: () => T | Promise<T>,
   timeoutMs = deadlineMs,
+  pauseMs = 100,
 ): Promise<NonNullable<T>> {
   const endMs = performance.now() + timeoutMs;
-  for (let cause: unknown; ; await sleep(100)) {
+  for (let cause: unknown; ; await sleep(pauseMs)) {
     try {
       const result = await attempt();
       if (result) return result;
@@ -46,6 +43,14 @@ export async function until<T>(
     }
     if (performance.now() > endMs) throw new Error(`timed out waiting for ${what}`, { cause });
   }
+}
+
+/** For an attempt that starts a process. With a shorter pause, waiting would occupy a core. */
+export function untilCommandSucceeds<T>(
+  what: string,
+  attempt: () => Promise<T>,
+): Promise<NonNullable<T>> {
+  return until(what, attempt, deadlineMs, 1000);
 }
 
 /** Writes the blocks of one section of the guide that begin with a file name in a comment. Returns the names. */

@@ -1,6 +1,7 @@
 /** Temporary projects that have the package installed, as a user's project has. */
 import { execFile } from 'node:child_process';
-import { copyFile, cp, readFile, writeFile } from 'node:fs/promises';
+import { cpSync } from 'node:fs';
+import { copyFile, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { Test } from 'tap';
@@ -43,7 +44,8 @@ export async function installPacked(
     await install(directory);
   } else {
     const installed = await sharedFixture(t, 'install', install);
-    await cp(installed, directory, { recursive: true, verbatimSymlinks: true });
+    // For thousands of files, the asynchronous `cp` takes several times the CPU time.
+    cpSync(installed, directory, { recursive: true, verbatimSymlinks: true });
   }
   return { directory, packed };
 }

@@ -2,13 +2,14 @@
 import type { Test } from 'tap';
 import type { LocalClusterOptions, NodeProcess } from '../../cli/serve/local-cluster.js';
 import {
-  freeBasePort,
+  firstPortInUse,
   hasLeader,
   LocalCluster,
   untilStatus,
 } from '../../cli/serve/local-cluster.js';
 import type { Client } from '../../index.js';
 import { peakResidentBytes } from './peak-memory.js';
+import { freeBasePort } from './ports.js';
 import { loglogProgram } from './program.js';
 import { temporaryDirectory } from './temporary.js';
 
@@ -50,8 +51,15 @@ export class ProcessCluster extends LocalCluster {
     return super.start(program);
   }
 
-  override restart(id: string, program = loglogProgram): Promise<void> {
-    return super.restart(id, program);
+  override async restart(id: string, program = loglogProgram): Promise<void> {
+    try {
+      await super.restart(id, program);
+    } catch (cause) {
+      const clientPort = Number(this.process(id).plan.address.split(':')[1]);
+      const taken = await firstPortInUse(clientPort, 1);
+      if (taken === undefined) throw cause;
+      throw new Error(`another process has taken port ${taken} of node ${id}`, { cause });
+    }
   }
 
   get ids(): string[] {

@@ -6,10 +6,11 @@ import { closeSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:f
 import { devNull } from 'node:os';
 import { join } from 'node:path';
 import type { Test } from 'tap';
-import { freeBasePort, localHost } from '../../cli/serve/local-cluster.js';
+import { localHost } from '../../cli/serve/local-cluster.js';
 import { s3Settings } from '../../server/archive/stores/s3-settings.js';
 import { readText } from '../project/repository.js';
 import { until } from './embedded-cluster.js';
+import { freeBasePort } from './ports.js';
 import { owned } from './processes.js';
 import { temporaryDirectory } from './temporary.js';
 

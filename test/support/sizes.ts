@@ -16,6 +16,12 @@ export function sized<Value>(quick: Value, full: Value): Value {
 /** The `skip` option of a test that only the full size includes. Never use it on the only check of a guarantee. */
 export const atQuickSize = !isFullSize && 'runs only at full size';
 
+/**
+ * Options of `open` for a test that opens many directories, and whose subject is not the node's worker thread. Each
+ * thread loads and compiles the server again, which takes most of the CPU time of a short-lived instance.
+ */
+export const threadAtFullSize = sized<{ readonly thread?: false }>({ thread: false }, {});
+
 /** Ends the file, for tests whose set-up is too expensive for the quick size. */
 export function skipFileAtQuickSize(t: Pick<Test, 'plan'>): void {
   if (atQuickSize === false) return;

@@ -8,14 +8,15 @@ import { join } from 'node:path';
 import t from 'tap';
 import { parseAllDocuments } from 'yaml';
 import { Configuration, variableOf } from '../../cli/serve/configuration.js';
-import { freeBasePort, localHost } from '../../cli/serve/local-cluster.js';
+import { localHost } from '../../cli/serve/local-cluster.js';
 import { nodeOptions, processOptions } from '../../cli/serve/serve-options.js';
 import { connect } from '../../index.js';
 import type { NodeOptions } from '../../server/index.js';
 import { checkNode } from '../../server/index.js';
 import { resultOf } from '../cli/shell.js';
 import { TestAuthority } from '../support/certificates.js';
-import { until } from '../support/embedded-cluster.js';
+import { untilCommand } from '../support/embedded-cluster.js';
+import { freeBasePort } from '../support/ports.js';
 import { owned } from '../support/processes.js';
 import { loglogProgram } from '../support/program.js';
 import { temporaryDirectory } from '../support/temporary.js';
@@ -107,6 +108,7 @@ t.test('the pods become a cluster, scale out and in, and stop', async (t) => {
   const runIn = (name: string, command: readonly string[]): ChildProcessWithoutNullStreams => {
     const env: NodeJS.ProcessEnv = { PATH: `${data}:${process.env['PATH']}` };
     for (const [key, value] of Object.entries(variablesOf(name))) env[key] = localized(name, value);
+    env['NODE_COMPILE_CACHE'] = process.env['NODE_COMPILE_CACHE'];
     env['LOGLOG_DATA'] = join(data, name);
     const [program = '', ...args] = command.map((word) => localized(name, word));
     return owned(t, spawn(program, args, { env }));
@@ -142,7 +144,7 @@ t.test('the pods become a cluster, scale out and in, and stop', async (t) => {
   });
   const stops = [start('loglog-0'), start('loglog-1', imageCommand), start('loglog-2')];
   for (const name of names) {
-    await until(`${name} to be ready`, () => answers(name, container.readinessProbe));
+    await untilCommand(`${name} to be ready`, () => answers(name, container.readinessProbe));
     t.ok(await answers(name, container.livenessProbe), `${name} is ready and alive`);
   }
   const logs = ['orders', 'audit'];
@@ -157,11 +159,11 @@ t.test('the pods become a cluster, scale out and in, and stop', async (t) => {
     await rename(cert, certificates.cert);
   });
   const stopAdded = start(added);
-  await until('the new pod to run', () => answers(added, container.livenessProbe));
+  await untilCommand('the new pod to run', () => answers(added, container.livenessProbe));
   await exec('loglog members add loglog-3=loglog-3.loglog:7601');
-  await until('the new pod to be ready', () => answers(added, container.readinessProbe));
+  await untilCommand('the new pod to be ready', () => answers(added, container.readinessProbe));
   // The other nodes learn within a second that the pod can take replicas.
-  await until('a replica on the new pod', async () => {
+  await untilCommand('a replica on the new pod', async () => {
     await exec('loglog logs rebalance');
     return (await client.logs.list()).logs.some(({ nodes }) => nodes.includes(added));
   });
@@ -169,7 +171,7 @@ t.test('the pods become a cluster, scale out and in, and stop', async (t) => {
   await exec('loglog logs drain loglog-3');
   await exec('loglog members remove loglog-3');
   await stopAdded();
-  await until(
+  await untilCommand(
     'a healthy cluster',
     async () => (await resultOf(runIn('loglog-0', ['loglog', 'health']))).status === 0,
   );

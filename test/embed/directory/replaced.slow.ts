@@ -10,7 +10,7 @@ import { quiet } from '../../../common/logger.js';
 import { Node, open, Streams, verifyDirectory } from '../../../index.js';
 import { LevelDisk } from '../../../machine/level/level-disk.js';
 import { seededRandom } from '../../../testing/seeded-random.js';
-import { sized } from '../../support/sizes.js';
+import { sized, threadAtFullSize } from '../../support/sizes.js';
 import { temporaryDirectory } from '../../support/temporary.js';
 import { HostProcess, until } from '../../support/host-process.js';
 import { canMount } from '../../system/nemesis/namespace.js';
@@ -35,7 +35,7 @@ const replacements = {
 async function site(t: Test) {
   const root = await temporaryDirectory(t);
   const [directory, copy] = [join(root, 'data'), join(root, 'copy')];
-  const first = await open({ directory, segmentBytesMax: 2 ** 20 });
+  const first = await open({ directory, segmentBytesMax: 2 ** 20, ...threadAtFullSize });
   await first.keys.set('before', 1);
   await first.client.logs.create('named');
   await first.close();
@@ -83,7 +83,7 @@ for (const how of ['moved', 'reverted'] as const) {
         await server.call('set', 'new');
         await Promise.all([worker.end(ending), server.end(ending)]);
         t.same((await verifyDirectory(directory)).problems, []);
-        await using last = await open({ directory });
+        await using last = await open({ directory, ...threadAtFullSize });
         t.strictSame(
           await Promise.all(
             ['before', 'after', 'new'].map(async (key) => (await last.keys.get(key)) !== undefined),

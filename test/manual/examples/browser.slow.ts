@@ -1,10 +1,10 @@
 /** The examples with a page, in a real browser, if there is one: the page itself misses nothing. */
 import t from 'tap';
-import { freeBasePort } from '../../../cli/serve/local-cluster.js';
 import { connect } from '../../../index.js';
 import { Printed } from '../../cli/shell.js';
 import { launchBrowser, withoutBrowser } from '../../support/browser.js';
 import { until } from '../../support/embedded-cluster.js';
+import { freeBasePort } from '../../support/ports.js';
 import { ProcessCluster } from '../../support/process-cluster.js';
 import { atQuickSize } from '../../support/sizes.js';
 import { runExample } from './run-example.js';

@@ -2,8 +2,8 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
-import { freeBasePort } from '../../../cli/serve/local-cluster.js';
 import { linesOf, Printed, resultOf } from '../../cli/shell.js';
+import { freeBasePort } from '../../support/ports.js';
 import { runExample } from './run-example.js';
 import { installPacked } from '../../support/installed-package.js';
 import { atQuickSize } from '../../support/sizes.js';
@@ -70,20 +70,24 @@ t.test('key-value: a large binary value is returned unchanged', async (t) => {
   t.ok(body.equals(Buffer.from(await (await fetch(url)).arrayBuffer())));
 });
 
-t.test('audit-log: megabytes of entries arrive in order, with exact numbers', async (t) => {
-  const env = { PORT: String(await freeBasePort(1)) };
-  const child = await runExample(t, example('audit-log/server.js'), { env });
-  const url = `${(await new Printed(child).match(/http:\S+/))[0]}/entries`;
-  const entries = Array.from(
-    { length: 100 },
-    (_, i) => `{"id":12345678901234567${i},"diff":"${'é'.repeat(50_000)}"}`,
-  );
-  for (const entry of entries)
-    await (await fetch(url, { method: 'POST', body: `\r\n${entry}\n` })).text();
-  t.equal((await fetch(url, { method: 'POST', body: '1'.repeat(2 ** 20 + 1) })).status, 413);
-  const received: string[] = [];
-  for await (const { data = '' } of eventsOf(await fetch(url))) {
-    if (received.push(data.slice(data.indexOf(' ') + 1)) === entries.length) break;
-  }
-  t.ok(received.join() === entries.join());
-});
+t.test(
+  'audit-log: megabytes of entries arrive in order, with exact numbers',
+  { skip: atQuickSize },
+  async (t) => {
+    const env = { PORT: String(await freeBasePort(1)) };
+    const child = await runExample(t, example('audit-log/server.js'), { env });
+    const url = `${(await new Printed(child).match(/http:\S+/))[0]}/entries`;
+    const entries = Array.from(
+      { length: 100 },
+      (_, i) => `{"id":12345678901234567${i},"diff":"${'é'.repeat(50_000)}"}`,
+    );
+    for (const entry of entries)
+      await (await fetch(url, { method: 'POST', body: `\r\n${entry}\n` })).text();
+    t.equal((await fetch(url, { method: 'POST', body: '1'.repeat(2 ** 20 + 1) })).status, 413);
+    const received: string[] = [];
+    for await (const { data = '' } of eventsOf(await fetch(url))) {
+      if (received.push(data.slice(data.indexOf(' ') + 1)) === entries.length) break;
+    }
+    t.ok(received.join() === entries.join());
+  },
+);

@@ -1,8 +1,8 @@
 /** Runs the examples from the clone, as their READMEs say. */
 import t from 'tap';
-import { freeBasePort } from '../../../cli/serve/local-cluster.js';
 import { Node } from '../../../index.js';
 import { Printed, resultOf } from '../../cli/shell.js';
+import { freeBasePort } from '../../support/ports.js';
 import { temporaryDirectory } from '../../support/temporary.js';
 import { runExample } from './run-example.js';
 

@@ -10,8 +10,8 @@ import { parse } from 'yaml';
 import { internal } from '../../../client/internal.js';
 import { connect, Streams } from '../../../index.js';
 import { parseHostPort } from '../../../server/settings/host-port.js';
-import { until } from '../../support/embedded-cluster.js';
-import { atQuickSize } from '../../support/sizes.js';
+import { until, untilCommand } from '../../support/embedded-cluster.js';
+import { atQuickSize, sized } from '../../support/sizes.js';
 import { open, Proxy } from '../../system/nemesis/proxy.js';
 import { get } from '../../server/observe/metrics.js';
 import { readText } from '../../project/repository.js';
@@ -35,7 +35,7 @@ function untilMetric(
   metric: string,
   isWanted: (value: number) => boolean,
 ): Promise<void> {
-  return until(`${metric}: ${String(isWanted)}`, async () => {
+  return sized(untilCommand, until)(`${metric}: ${String(isWanted)}`, async () => {
     const series = await Promise.all(ids.map((id) => site.metric(id, metric)));
     const values = series.flatMap((each) => [...each.values()]);
     return values.length > 0 && isWanted(Math.max(...values));
@@ -148,7 +148,7 @@ const onVolumes: Readonly<Record<string, Remedy>> = {
     while (!(await isFiring())) await add();
     await site.run('loglog streams delete files/0 --yes');
     while (count > 1) await streams.delete(`files/${--count}`);
-    await until('the alert to end', async () => !(await isFiring()));
+    await untilCommand('the alert to end', async () => !(await isFiring()));
     await t.resolves(add());
     await site.healthy();
   },

@@ -1,7 +1,7 @@
 /** The commands of the manual for a cluster of `loglog serve`, outside the numbered procedures. */
 import { pathToFileURL } from 'node:url';
 import t from 'tap';
-import { freeBasePort } from '../../../cli/serve/local-cluster.js';
+import { freeBasePort } from '../../support/ports.js';
 import { temporaryDirectory } from '../../support/temporary.js';
 import { Deployment } from './deployment.js';
 import { codeIn, ManualShell } from './manual.js';

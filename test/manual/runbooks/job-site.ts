@@ -5,7 +5,7 @@ import type { Queue } from 'bullmq';
 import type { Test } from 'tap';
 import { quiet } from '../../../common/logger.js';
 import type { JobSummary } from '../../../proto/job-summary.js';
-import { until } from '../../support/embedded-cluster.js';
+import { until, untilCommand } from '../../support/embedded-cluster.js';
 import { application, bulkOf } from '../../records/application.js';
 import { Deployment } from './deployment.js';
 import { Procedure, sectionOf } from './procedure.js';
@@ -40,8 +40,6 @@ export async function freesJobKeys(t: Test, metric: string): Promise<void> {
   const heading = 'Key limit';
   const procedure = new Procedure(t, site, `troubleshooting.md: ${heading}`);
   const queue = app.queue();
-  const keysInMetric = async (): Promise<number> =>
-    ((await site.metric('n1', metric)).get('') ?? NaN) * (await summary()).keysMax;
   const drained = (): Promise<void> =>
     until('the jobs', async () => (await queue.getJobCountByTypes('waiting', 'active')) === 0);
   app.worker(
@@ -52,12 +50,15 @@ export async function freesJobKeys(t: Test, metric: string): Promise<void> {
   );
   await queue.addBulk([...bulkOf(900), ...bulkOf(100, 'bad')]);
   await drained();
-  await until('two keys per job', async () => (await keysInMetric()) >= 2000);
+  const { keysMax } = await summary();
+  const keysInMetric = async (): Promise<number> =>
+    ((await site.metric('n1', metric)).get('') ?? NaN) * keysMax;
+  await untilCommand('two keys per job', async () => (await keysInMetric()) >= 2000);
   t.match(await procedure.run(1), /^bull:jobs( +0){5} +900 +100 +-$/m);
 
   const { keys } = await summary();
   await follow(heading, queue);
-  await until('the keys to be freed', async () => (await keysInMetric()) < keys - 1900);
+  await untilCommand('the keys to be freed', async () => (await keysInMetric()) < keys - 1900);
   const opts = { removeOnComplete: 10, removeOnFail: 10 };
   await queue.addBulk(bulkOf(200).map((job) => ({ ...job, opts })));
   await drained();

@@ -11,7 +11,8 @@ import { Procedure } from './procedure.js';
 
 const nextRelease = new URL('../../support/next-release.js', import.meta.url).href;
 
-t.test('restart and upgrade one node at a time', async (t) => {
+// server/node/upgrade.slow.ts does the same under load.
+t.test('restart and upgrade one node at a time', { skip: atQuickSize }, async (t) => {
   const site = await Deployment.start(t, 3);
   await site.retry('loglog upgrade finalize');
   const { clusterVersion } = await site.healthy();

@@ -3,7 +3,7 @@ import { mkdir, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import type { Test } from 'tap';
 import { loglogProgram } from '../../support/program.js';
-import { HostProcess, until } from '../../support/host-process.js';
+import { HostProcess, untilCommandSucceeds } from '../../support/host-process.js';
 import { filesBelow, readText } from '../../project/repository.js';
 
 interface Block {
@@ -97,7 +97,7 @@ export class ManualShell {
 
   /** Repeats a script until it succeeds with the expected output, as an operator who waits for a node does. */
   async retry(script = '', expected = /^/): Promise<string> {
-    const { output } = await until(script, async () => {
+    const { output } = await untilCommandSucceeds(script, async () => {
       const printed = await this.run(script);
       if (!expected.test(printed)) throw new Error(`it printed: ${printed}`);
       return { output: printed };

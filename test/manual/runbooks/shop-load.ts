@@ -6,8 +6,9 @@ import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { HostProcess } from '../../support/host-process.js';
 import { until } from '../../support/host-process.js';
+import { sized } from '../../support/sizes.js';
 
-const orderPauseMs = 200;
+const orderPauseMs = sized(500, 200);
 
 export class ShopInstance {
   readonly name: string;

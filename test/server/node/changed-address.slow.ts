@@ -1,7 +1,8 @@
 /** A node whose log lists its former peer address, as after a restore on another host. */
 import t from 'tap';
-import { freeBasePort, localHost } from '../../../cli/serve/local-cluster.js';
+import { localHost } from '../../../cli/serve/local-cluster.js';
 import { EmbeddedCluster, until } from '../../support/embedded-cluster.js';
+import { freeBasePort } from '../../support/ports.js';
 
 const timeoutMs = 60_000;
 

@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import t from 'tap';
-import { freeBasePort } from '../../../cli/serve/local-cluster.js';
 import { Node } from '../../../index.js';
+import { freeBasePort } from '../../support/ports.js';
 import { temporaryDirectory } from '../../support/temporary.js';
 
 t.test('three nodes without a port for clients take appends on each of them', async (t) => {

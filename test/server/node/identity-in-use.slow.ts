@@ -3,7 +3,6 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import t from 'tap';
 import { WebSocket } from 'ws';
-import { freeBasePort } from '../../../cli/serve/local-cluster.js';
 import { Node } from '../../../index.js';
 import { systemClock } from '../../../common/system.js';
 import { askPeers } from '../../../server/identity/discovery.js';
@@ -11,6 +10,7 @@ import type { ClusterKey } from '../../../server/identity/founding.js';
 import { decodePeerHello, encodePeerHello } from '../../../server/peers/peer-codec.js';
 import { peerVersions } from '../../../server/raft/types.js';
 import { EmbeddedCluster } from '../../support/embedded-cluster.js';
+import { freeBasePort } from '../../support/ports.js';
 import { temporaryDirectory } from '../../support/temporary.js';
 
 /** Says hello to a node in the name of another one, and stays as long as it may. */

@@ -1,9 +1,9 @@
 /** Members that change while a cluster works: real nodes, and a client that goes on appending. */
 import { rm } from 'node:fs/promises';
 import t from 'tap';
-import { freeBasePort } from '../../../cli/serve/local-cluster.js';
 import type { Client } from '../../../index.js';
 import { EmbeddedCluster, until } from '../../support/embedded-cluster.js';
+import { freeBasePort } from '../../support/ports.js';
 
 async function entriesOf(client: Client, node: string): Promise<string[]> {
   const entries: string[] = [];

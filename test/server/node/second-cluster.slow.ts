@@ -2,11 +2,11 @@
 import { rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
-import { freeBasePort } from '../../../cli/serve/local-cluster.js';
 import type { Client, LogLogError } from '../../../index.js';
 import { connect, Node } from '../../../index.js';
 import { collect, textsOf } from '../../client/helpers.js';
 import { EmbeddedCluster, until } from '../../support/embedded-cluster.js';
+import { freeBasePort } from '../../support/ports.js';
 
 const entriesOf = async (client: Client, node: string) => {
   const { end: to } = await client.end();

@@ -10,6 +10,7 @@ import { connect } from '../../../index.js';
 import { peerVersions } from '../../../server/raft/types.js';
 import { Shell } from '../../cli/shell.js';
 import { ProcessCluster } from '../../support/process-cluster.js';
+import { sized } from '../../support/sizes.js';
 
 type Release = 'this' | 'next';
 
@@ -46,7 +47,7 @@ function countInto(client: Client): () => Promise<number> {
     const durable: Promise<unknown>[] = [];
     while (!isStopped) {
       durable.push((await writer.write(String(durable.length))).durable);
-      await sleep(1);
+      await sleep(sized(100, 1));
     }
     await Promise.all(durable);
     await writer.close();

@@ -1,11 +1,12 @@
 /** The metrics of consumer groups on embedded nodes. test/manual/runbooks covers `loglog serve --streams`. */
 import t from 'tap';
 import { Streams } from '../../../index.js';
-import { EmbeddedCluster, until } from '../../support/embedded-cluster.js';
+import { EmbeddedCluster, untilCommand } from '../../support/embedded-cluster.js';
+import { sized } from '../../support/sizes.js';
 import { failOn } from '../../streams/failed-groups.js';
 import { get, valuesOf } from './metrics.js';
 
-for (const thread of [true, false]) {
+for (const thread of sized([true], [true, false])) {
   t.test(`a node exports the groups of its streams, with thread: ${thread}`, async (t) => {
     const node = (await EmbeddedCluster.start(t, 1, { http: '127.0.0.1:0', thread })).node('n1');
     const scrape = async (): Promise<string> => (await get(node.httpAddress, '/metrics')).text;
@@ -17,7 +18,7 @@ for (const thread of [true, false]) {
     await streams.delete('orders/3');
     await streams.append('emails/1', 'waiting');
     let text = '';
-    await until('the series', async () => /^loglog_group/m.test((text = await scrape())));
+    await untilCommand('the series', async () => /^loglog_group/m.test((text = await scrape())));
     const values = (name: string): (number | undefined)[] =>
       ['billing', 'emails'].map((group) =>
         valuesOf(text, `loglog_group_${name}`).get(`{group="${group}"}`),
@@ -36,7 +37,10 @@ for (const thread of [true, false]) {
     for (const [name, both] of Object.entries(expected)) t.same(values(name), both, name);
     t.equal(values('oldest_wait_seconds')[0], 0, 'parked streams do not wait');
     await streams.close();
-    await until('the withdrawal of the series', async () => !/^loglog_group/m.test(await scrape()));
+    await untilCommand(
+      'the withdrawal of the series',
+      async () => !/^loglog_group/m.test(await scrape()),
+    );
   });
 }
 
@@ -52,11 +56,11 @@ t.test('without a quorum, scrapes succeed and the series disappear', async (t) =
     statuses.add(status);
     return /^loglog_group_parked_streams/m.test(text);
   };
-  await until('the series', hasSeries);
+  await untilCommand('the series', hasSeries);
   await Promise.all(['n2', 'n3'].map((id) => cluster.stopNode(id)));
   // The port closes a connection after 5 s of silence, so a scrape that waited for the quorum would fail.
-  await until('no series', async () => !(await hasSeries()));
+  await untilCommand('no series', async () => !(await hasSeries()));
   await cluster.startNode('n2');
-  await until('the series again', hasSeries);
+  await untilCommand('the series again', hasSeries);
   t.same([...statuses], [200]);
 });

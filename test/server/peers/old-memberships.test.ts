@@ -1,7 +1,8 @@
 import t from 'tap';
-import { freeBasePort, planNodes } from '../../../cli/serve/local-cluster.js';
+import { planNodes } from '../../../cli/serve/local-cluster.js';
 import { splitAddress } from '../../../common/parse/address.js';
 import { foundingVersion } from '../../../server/raft/types.js';
+import { freeBasePort } from '../../support/ports.js';
 import { until } from '../api/grpc-fixture.js';
 import { loopback, startAll } from './peer-fixture.js';
 

@@ -1,4 +1,8 @@
-/** Every recovery procedure, with streams, jobs and an application's machine in a log that is being reclaimed. */
+/**
+ * Every recovery procedure, with streams, jobs and an application's machine in a log that is being reclaimed. The disaster
+ * strikes at a random moment, often while a node catches up or a snapshot is written. Stores are left behind or reverted,
+ * and writes fail with ENOSPC.
+ */
 import t from 'tap';
 import { seeds } from '../../support/seeds.js';
 import { procedureNames, procedureOf, runDisaster } from './run.js';

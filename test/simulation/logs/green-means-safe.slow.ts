@@ -4,9 +4,11 @@ import { awaitCatchUp } from '../../../cli/serve/await-catch-up.js';
 import { deferred } from '../../../common/call-scope.js';
 import { isPassed, readinessOf } from '../../../common/node-checks.js';
 import { activities, during } from '../../../proto/activities.js';
+import type { MemberChange } from '../../../proto/service.js';
 import { recordsService } from '../../../records/service/protocol.js';
 import { streamsService } from '../../../streams/routing/relay-frames.js';
 import type { SimulatedNode } from '../../../testing/simulated-cluster.js';
+import { SimulatedCluster } from '../../../testing/simulated-cluster.js';
 import { LogsCluster } from '../../server/logs/logs-cluster.js';
 import { statusReport } from '../../support/status-report.js';
 
@@ -146,5 +148,21 @@ t.test('learners with streams are neither promoted nor ready behind a firewall',
   t.match(await report(), { isClean: false, text: /n5 does not vote: n\d cannot reach/ });
   cluster.clients.heal();
   await site.pass(6000);
+  await t.resolves(promote());
+});
+
+t.test('learners that catch up before their first report are not promoted', async (t) => {
+  const cluster = await SimulatedCluster.start({ size: 1, spares: 2, probesAddresses: true });
+  const admin = cluster.client();
+  const change = (request: MemberChange) => cluster.clock.run(admin.changeMembers(request));
+  for (const node of cluster.nodes)
+    node.service.relays.register(streamsService, async () => Buffer.alloc(0));
+  // A node's report is part of its `time` message.
+  cluster.peers.passes = (_from, _to, { type }) => type !== 'time';
+  for (const { id, peerAddress: address } of cluster.nodes.slice(1))
+    await change({ type: 'add', id, address });
+  const promote = () => change({ type: 'voters', voters: all });
+  await t.rejects(promote(), { code: 'CHANGE_REJECTED', message: /n2 has not reported to n1/ });
+  cluster.peers.passes = () => true;
   await t.resolves(promote());
 });

@@ -2,10 +2,11 @@ import { spawnSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
 import { raftMutations } from '../../mutants/raft-mutants.js';
+import { sized } from '../../support/sizes.js';
 import type { Found } from './search.js';
 
 /** Some that are found soon, and in which scope; `npm run mutants` tries all. */
-const quick = [
+const mutants = [
   ['vote-not-saved', 'votes'],
   ['votes-kept', 'votes'],
   ['small-quorum', 'votes'],
@@ -26,6 +27,8 @@ const quick = [
   ['offer-taken-unsynced', 'offers'],
 ] as const;
 
+const firstOfEachScope = mutants.filter(([, scope], index) => scope !== mutants[index - 1]?.[1]);
+
 function searchMutant(mutant: string, scope: string): Found {
   const hooks = new URL('../../mutants/hooks.js', import.meta.url).href;
   const program = fileURLToPath(new URL('main.js', import.meta.url));
@@ -39,7 +42,7 @@ function searchMutant(mutant: string, scope: string): Found {
 }
 
 t.test('the search finds mutants by itself, and tells how', async (t) => {
-  for (const [mutant, scope] of quick) {
+  for (const [mutant, scope] of sized(firstOfEachScope, [...mutants])) {
     const { violation, states } = searchMutant(mutant, scope);
     t.ok(violation, `${mutant}: ${violation?.promise} after ${states} states`);
     t.ok((violation?.story.length ?? 0) > 0, 'there is a story');

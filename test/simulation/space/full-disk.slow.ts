@@ -5,6 +5,12 @@ import { churn, isIntact, KiB, MiB, put, SmallCluster } from './small-cluster.js
 
 const streamBytes = 50 * KiB;
 
+/**
+ * The number of streams that a volume of 16 MiB must hold. Beside up to 1 MiB of reserve, each takes its size in the log and
+ * in the store, 9/8 of it for the next snapshot, and up to 1/8 for garbage and framing.
+ */
+const streamsMin = Math.floor((15 * MiB) / ((2 + 9 / 8 + 1 / 8) * streamBytes));
+
 /** Every gateway writes with several calls in flight, until each is refused. */
 async function fill(gateways: readonly Streams[], prefix: string) {
   const paths: string[] = [];
@@ -58,9 +64,10 @@ for (const [size, prefix, seed] of [
     for (const path of deleted) await small.run(small.on().delete(path));
     await cluster.clock.pass(10_000);
     const more = await small.run(fill(gateways(), `${prefix}more-`));
+    // The first fill is no measure of the capacity: concurrent writers to several shards can exceed it by a seventh.
     t.ok(
-      more.paths.length > deleted.length / 2,
-      `${more.paths.length} of ${deleted.length} fit again: ${more.errors[0]?.message}`,
+      paths.length + more.paths.length >= streamsMin,
+      `${more.paths.length} fit beside ${paths.length}: ${more.errors[0]?.message}`,
     );
     t.same(
       small.logged.filter((line) => /disk is full|stopped/.test(line)),

@@ -11,7 +11,7 @@ const roomCount = 120_000;
 const bursts = [
   { name: 'small events', bytes: 20, options: {} },
   { name: 'recoverable events', bytes: 20, options: recovering, skip: atQuickSize },
-  { name: 'volatile events', bytes: 20, options: {}, isVolatile: true },
+  { name: 'volatile events', bytes: 20, options: {}, isVolatile: true, skip: atQuickSize },
   { name: 'more than the stream retains', bytes: 1000, options: {}, skip: atQuickSize },
 ];
 

@@ -7,19 +7,18 @@ import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { freePorts, until } from '../../support/host-process.js';
+import { loglogProgram } from '../../support/program.js';
 import { Application } from './application.js';
 import { Filler } from './filler.js';
 
 const [volume = '', elsewhere = '', scenario = ''] = process.argv.slice(2);
 const directory = join(volume, 'data');
-const cli = fileURLToPath(new URL('../../../cli/main.js', import.meta.url));
 const waitMs = 20_000;
 
 function loglog(...args: string[]): Promise<{ isClean: boolean; output: string }> {
   return new Promise((resolve) =>
-    execFile(process.execPath, [cli, ...args], (error, stdout, stderr) =>
+    execFile(process.execPath, [loglogProgram, ...args], (error, stdout, stderr) =>
       resolve({ isClean: error === null, output: stdout + stderr }),
     ),
   );
@@ -105,7 +104,7 @@ async function serve(): Promise<void> {
   const flags = ['--id', 'n1', '--cluster-name', 'full', '--data', directory, '--listen', cluster];
   let url = '';
   const start = async () => {
-    const args = [cli, 'serve', ...flags, '--streams', http, '--log-level', 'warn'];
+    const args = [loglogProgram, 'serve', ...flags, '--streams', http, '--log-level', 'warn'];
     const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] });
     process.on('exit', () => child.kill('SIGKILL'));
     let output = '';

@@ -3,6 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { LocalCluster } from '../../../cli/serve/local-cluster.js';
 import type { RandomSource } from '../../../common/clock.js';
 import type { Client } from '../../../index.js';
+import { loglogProgram } from '../../support/program.js';
 
 const restMsMax = 3000;
 const killedMsMax = 1000;
@@ -54,5 +55,5 @@ export async function kill(
   for (const process of processes) process.signal('SIGKILL');
   await Promise.all(processes.map(({ ended }) => ended));
   await sleep(ms);
-  await Promise.all(ids.map((id) => cluster.restart(id)));
+  await Promise.all(ids.map((id) => cluster.restart(id, loglogProgram)));
 }

@@ -4,7 +4,6 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { NodePlan } from '../../../cli/serve/local-cluster.js';
 import {
-  freeBasePort,
   LocalCluster,
   serveArguments,
   startTimeoutMs,
@@ -12,6 +11,7 @@ import {
 } from '../../../cli/serve/local-cluster.js';
 import { connect } from '../../../index.js';
 import type { Dice } from '../../../testing/seeded-random.js';
+import { freeBasePort } from '../../support/ports.js';
 import { loglogProgram } from '../../support/program.js';
 import { Network } from '../nemesis/proxy-network.js';
 import { kill } from './disturbances.js';

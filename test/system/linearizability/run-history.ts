@@ -1,14 +1,11 @@
 /** One history: a fresh cluster under faults, and a replicated state machine that several clients use meanwhile. */
 import { join } from 'node:path';
-import {
-  freeBasePort,
-  LocalCluster,
-  startTimeoutMs,
-  untilLeader,
-} from '../../../cli/serve/local-cluster.js';
+import { LocalCluster, startTimeoutMs, untilLeader } from '../../../cli/serve/local-cluster.js';
 import type { RandomSource } from '../../../common/clock.js';
 import { connect } from '../../../index.js';
 import { seededRandom } from '../../../testing/seeded-random.js';
+import { freeBasePort } from '../../support/ports.js';
+import { loglogProgram } from '../../support/program.js';
 import { disturb } from './disturbances.js';
 import { OperationRecorder } from './operation-recorder.js';
 import { Participant } from './participant.js';
@@ -55,7 +52,7 @@ export async function runHistory(options: HistoryOptions): Promise<History> {
     flags: logFlags,
   });
   try {
-    await cluster.start();
+    await cluster.start(loglogProgram);
     const client = await connect(cluster.addresses);
     await untilLeader(client, startTimeoutMs);
     const recorder = new OperationRecorder();

@@ -2,12 +2,13 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { join } from 'node:path';
 import type { NodePlan } from '../../../cli/serve/local-cluster.js';
-import { freeBasePort, planNodes, serveArguments } from '../../../cli/serve/local-cluster.js';
+import { planNodes, serveArguments } from '../../../cli/serve/local-cluster.js';
 import type { Client, ReachableNode } from '../../../index.js';
 import { connect } from '../../../index.js';
 import { assert } from '../../../proto/errors.js';
 import type { CertificateFiles } from '../../support/certificates.js';
 import { TestAuthority } from '../../support/certificates.js';
+import { freeBasePort } from '../../support/ports.js';
 import type { NamedLog } from './named-logs.js';
 import { Network } from './proxy-network.js';
 import type { ProcessEnd } from './watched-process.js';

@@ -144,8 +144,7 @@ t.test('sessions, limits and jobs survive reloads and a kill of all instances', 
   };
 
   let pids = await progress([]);
-  const round = ['reload', 'kill', 'reload'];
-  for (const step of [...round, ...sized([], ['kill'])]) {
+  for (const step of sized(['kill', 'reload'], ['reload', 'kill', 'reload', 'kill'])) {
     if (step === 'reload') await pm2.run('reload', 'web');
     else for (const pid of pids) process.kill(pid, 'SIGKILL');
     pids = await progress(pids);

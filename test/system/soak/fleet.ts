@@ -2,13 +2,9 @@
 import { readdir, readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { NodePlan } from '../../../cli/serve/local-cluster.js';
-import {
-  freeBasePort,
-  NodeProcess,
-  planNodes,
-  serveArguments,
-} from '../../../cli/serve/local-cluster.js';
+import { NodeProcess, planNodes, serveArguments } from '../../../cli/serve/local-cluster.js';
 import type { Client } from '../../../index.js';
+import { freeBasePort } from '../../support/ports.js';
 import { lastLinesOf } from '../../support/processes.js';
 import { loglogProgram } from '../../support/program.js';
 

@@ -1,0 +1,46 @@
+/** The periodic status requests with which an idle client follows the membership. */
+import t from 'tap';
+import { createClient } from '../../client/client.js';
+import type { Connection } from '../../client/transport/transport.js';
+import { LogLogError } from '../../proto/errors.js';
+import { ProcessClock } from '../../testing/process-clock.js';
+import { SimulatedCluster } from '../../testing/simulated-cluster.js';
+
+t.test('an idle client sends no requests while its token is rejected', async (t) => {
+  const cluster = await SimulatedCluster.start({ size: 3 });
+  const clock = new ProcessClock(cluster.clock, 0);
+  const network = cluster.clients.transport('client', clock);
+  let isExpired = false;
+  let requests = 0;
+  const open = (address: string): Connection => {
+    const connection = network.open(address);
+    const status: Connection['service']['status'] = async (request, signal) => {
+      requests += 1;
+      if (isExpired) throw new LogLogError('UNAUTHENTICATED', 'the token has expired');
+      return connection.service.status(request, signal);
+    };
+    return { ...connection, service: { ...connection.service, status } };
+  };
+  const client = createClient({
+    transport: { open },
+    clock,
+    backgroundTimers: clock,
+    random: cluster.random,
+    seeds: cluster.nodes.map(({ address }) => address),
+  });
+  /** Counts the requests of two membership checks. */
+  const idleRequests = async (): Promise<number> => {
+    requests = 0;
+    await cluster.clock.pass(10_000);
+    return requests;
+  };
+  await cluster.clock.run(client.end());
+  isExpired = true;
+  t.ok((await idleRequests()) > 0, 'the client learns that every node rejects the token');
+  t.equal(await idleRequests(), 0);
+
+  isExpired = false;
+  await cluster.clock.run(client.end());
+  t.ok((await idleRequests()) > 0, 'the checks resume after a call with a new token');
+  await cluster.clock.run(client.close());
+});
