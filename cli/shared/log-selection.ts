@@ -35,7 +35,7 @@ export function warnOfOmitted(names: readonly string[], what: string): void {
 
 /** `selection` is a log name or `--all`. */
 export function adoptionAdvice(selection: string): string {
-  return `start the node, then run 'loglog logs adopt ${selection} --replace'; for an application with one voter, run that before the start`;
+  return `start the node, then run 'loglog logs adopt ${selection} --replace'; for an application with one voter that has used this directory, run that before the start`;
 }
 
 /** Lets a command continue with the other logs after one has failed, and fail at its end. */

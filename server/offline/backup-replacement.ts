@@ -9,10 +9,11 @@
  *
  * The replacement of another history can have named logs. They count while `replacement/logs/` exists, which moves before `log`.
  */
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import type { Disk } from '../disk/disk.js';
 import { replaceFile } from '../disk/json-file.js';
 import { replicasDirectoryName } from '../identity/replica-label.js';
+import { loadManifest } from '../log/backup-manifest.js';
 import { loadBase } from '../log/base.js';
 import { copyFile, hasSegments, moveLog, readWhole, removeLog } from '../log/log-directory.js';
 
@@ -32,6 +33,17 @@ export function stagingIn(directory: string): string {
 /** Where the previous backup is kept after one that begins at `firstOffset` has replaced it. */
 export function keptIn(directory: string, firstOffset: number): string {
   return join(directory, `before-${String(firstOffset).padStart(16, '0')}`);
+}
+
+/** A directory from `keptIn` holds one log. Returns the backup that contains it, in which the named logs have continued. */
+export async function enclosingBackup(disk: Disk, directory: string): Promise<string | undefined> {
+  if (!/^before-\d{16}$/.test(basename(directory))) return undefined;
+  const parent = join(directory, '..');
+  // The directory may have been moved, and must remain usable whatever surrounds it.
+  const outer = await loadManifest(disk, parent).catch(() => undefined);
+  if (outer === undefined) return undefined;
+  if (outer.clusterId !== (await loadManifest(disk, directory))?.clusterId) return undefined;
+  return (await hasNamedLogs(disk, directory)) ? undefined : parent;
 }
 
 const historyPattern = /^previous-[\d-]+$/;

@@ -17,7 +17,7 @@ import { restoreBackup } from './backup.js';
 import type { LineageEnvironment } from './lineage.js';
 import { lineageToRestore } from './named-lineages.js';
 import type { StoredLog } from './named-logs.js';
-import { namedLogsRoot } from './backup-replacement.js';
+import { enclosingBackup, namedLogsRoot } from './backup-replacement.js';
 import { logsInArchive, logsInDirectory, whileLocked } from './named-logs.js';
 import type { OfflineEnvironment } from './offline-log.js';
 import type { RestoreResult } from './restore-progress.js';
@@ -112,7 +112,10 @@ function archiveAt(url: string): LogSource {
 function directoryAt(location: string): LogSource {
   return {
     canonical: () => location.replace(/(?<=.)\/+$/, ''),
-    namedLogs: async ({ disk }) => logsInDirectory(disk, await namedLogsRoot(disk, location)),
+    async namedLogs({ disk }) {
+      const backup = (await enclosingBackup(disk, location)) ?? location;
+      return logsInDirectory(disk, await namedLogsRoot(disk, backup));
+    },
     remedyForMissing: () => "use another copy, or run 'loglog backup' with --all",
     whileUnchanged: ({ disk }, work) => whileLocked(disk, location, work),
     async examine({ disk, signal }, _, track) {

@@ -11,6 +11,7 @@ import type { LogState } from '../log/log-state.js';
 import { coverageOf, describeMissing } from '../log/machine-coverage.js';
 import { latestState } from './archive-restore.js';
 import { chooseLineage, findLineages } from './archived-lineages.js';
+import { enclosingBackup } from './backup-replacement.js';
 import { loadSites } from './backup-sites.js';
 import type {
   LogFailure,
@@ -45,6 +46,7 @@ export interface RestoreRequest extends Omit<LogOptions, 'clusterId'> {
    * Which named logs to restore; `all` by default. With `unless-remote`, they are skipped if the node was a member without
    * any replica: it may be rewinding only the default log, while the other members still have the named ones. They are also
    * skipped if a backup from before 0.11.0 lacks one, because those releases backed up and restored the logs one by one.
+   * A `before-OFFSET` directory also yields only the default log, because its named logs may be gone.
    */
   readonly namedLogs?: 'all' | 'none' | 'unless-remote';
 }
@@ -78,6 +80,8 @@ export async function restoreNamedLog(
   const { source, data } = request;
   await checkReplicaOwners(disk, data, request);
   const log = selectLog(await storedLogs(environment, source), name, source);
+  const enclosing = await enclosingBackup(disk, source);
+  if (enclosing !== undefined) observer.onWarning?.(newerLogsWarning(source, enclosing));
   await disk.makeDirectory(data);
   await whileLocked(disk, data, async () => {
     await checkReplicaTarget(disk, data, name, request);
@@ -150,10 +154,15 @@ async function skipsNamedLogs(
   const wasMember = memberships.at(-1)?.members.some((member) => member.id === id) === true;
   if (logs.length === 0) return false;
   if (wasMember && !logs.some(({ holders }) => holders.includes(id))) return true;
+  if ((await enclosingBackup(environment.disk, source)) !== undefined) return true;
   // Releases before 0.11.0 record no sites.
   if (isUrl(source) || (await loadSites(environment.disk, source)) !== undefined) return false;
   const stored = await storedLogs(environment, source);
   return logs.some(({ name }) => !stored.some((log) => log.name === name));
+}
+
+function newerLogsWarning(source: string, enclosing: string): string {
+  return `${source} has only the default log; named logs and sharded streams are restored from ${enclosing}, as of its last run`;
 }
 
 function commandOf({ source, lineage, until, untilText }: RestoreRequest): string {
@@ -220,10 +229,14 @@ class NamedLogsRestore {
     const stored = await storedLogs(this.#environment, source);
     const present = await storedReplicas(this.#environment.disk, data);
     const required = logsInCatalogue(catalogue);
+    const enclosing = await enclosingBackup(this.#environment.disk, source);
+    if (enclosing !== undefined && required.length > 0)
+      this.#observer.onWarning?.(newerLogsWarning(source, enclosing));
     // Logs are archived independently, so one can be newer than the archived catalogue.
     const later = stored.filter(
       ({ name }) =>
         until === undefined &&
+        enclosing === undefined &&
         catalogue.findLast((each) => each.name === name)?.state !== 'deleted',
     );
     const failed: string[] = [];

@@ -5,9 +5,12 @@ import { join } from 'node:path';
 import t from 'tap';
 import type { LogLog } from '../../index.js';
 import { Node, open } from '../../index.js';
+import { systemDisk } from '../../server/index.js';
+import { commitReplacement, keptIn, stagingIn } from '../../server/offline/backup-replacement.js';
 import { collect, textsOf } from '../client/helpers.js';
 import { EmbeddedCluster } from '../support/embedded-cluster.js';
 import { loglogProgram } from '../support/program.js';
+import { threadAtFullSize } from '../support/sizes.js';
 import { temporaryDirectory } from '../support/temporary.js';
 import { resultOf } from './shell.js';
 
@@ -31,7 +34,11 @@ async function inApplication<T>(
   name: string,
   work: (application: LogLog) => Promise<T>,
 ): Promise<T> {
-  await using application = await open({ directory: at(name), handleSignals: false });
+  await using application = await open({
+    directory: at(name),
+    handleSignals: false,
+    ...threadAtFullSize,
+  });
   return await work(application);
 }
 
@@ -115,6 +122,33 @@ t.test(
   },
 );
 
+t.test('a copy in before-OFFSET takes its named logs from the enclosing backup', async (t) => {
+  await inApplication('growing', async ({ client, streams }) => {
+    await client.logs.create('orders');
+    await streams.shard('chats/', { logs: 1 });
+    await streams.create('chats/1');
+    await streams.create('deleted');
+    await loglog('backup outer --data growing');
+    await streams.delete('deleted');
+    await client.log('orders').append('jam');
+    await client.logs.create('later');
+    await loglog('backup newer --data growing');
+  });
+  // Replace the default log as a run does after reclaiming.
+  await rm(at('newer/logs'), { recursive: true });
+  await rename(at('newer'), stagingIn(at('outer')));
+  await commitReplacement(systemDisk, at('outer'), 'keep');
+  await loglog('backup outer --data growing');
+
+  const kept = keptIn('outer', 0);
+  await t.resolves(loglog(`verify ${kept} --all`));
+  const { stdout, stderr } = await loglog(`restore ${kept} --data from-kept --json`);
+  t.match(stderr, 'restored from outer, as of its last run');
+  t.has(JSON.parse(stdout), { logs: 2, streams: 2 });
+  t.same(await ordersIn('from-kept'), ['jam']);
+  t.match((await loglog(`restore ${kept} --data alone ${names}`)).stderr, 'not restored: orders');
+});
+
 t.test('the logs are restored although a trim has deleted the streams', async (t) => {
   const directory = at('trimmed');
   {
@@ -122,12 +156,13 @@ t.test('the logs are restored although a trim has deleted the streams', async (t
       directory,
       segmentBytesMax: 1 << 20,
       handleSignals: false,
+      ...threadAtFullSize,
     });
     await application.streams.create('chat');
     await application.client.logs.create('orders');
     await application.client.log('orders').append('tea');
   }
-  const options = { id: 'n1', clusterName: 'loglog', listen: '127.0.0.1:0' };
+  const options = { id: 'n1', clusterName: 'loglog', listen: '127.0.0.1:0', ...threadAtFullSize };
   {
     await using node = await Node.start({ ...options, directory });
     await using client = node.client();
