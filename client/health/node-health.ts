@@ -25,6 +25,9 @@ const ownTrafficBytesMax = 64 * 2 ** 20;
 const uploadBytesPerMsMin = 16;
 const largeUploadBytes = 64 * 1024;
 
+/** An upload that has run this long waits as long for its node to recover, which an election normally allows. */
+const uploadGraceMs = 3000;
+
 /** How long an abandoned upload is remembered. */
 const abandonedUploadMs = 60_000;
 
@@ -165,6 +168,8 @@ export class NodeHealth {
       // The caller chose the node in spite of any earlier observation.
       if (seen === undefined || seen.atMs <= startMs) return;
       if (toleratesSilence && seen.status === undefined) return;
+      const isCostly = uploadMs > 0 && seen.sinceMs - startMs >= uploadGraceMs;
+      if (isCostly && seen.status !== undefined && seen.atMs - seen.sinceMs < uploadGraceMs) return;
       if (!this.avoids(id) || call.canMove?.() !== true) return;
       if (uploadMs > 0 && seen.status === undefined) this.#abandonedUploadMs = seen.atMs;
       cancel();

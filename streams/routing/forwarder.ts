@@ -28,12 +28,17 @@ const ticketedAttemptMs = 12_000;
 
 type Revoked = ResultOf<'revoke'>['results'];
 
+interface Revocation {
+  readonly node: Target;
+  readonly results: Promise<Revoked>;
+}
+
 export class Forwarder {
   readonly hosted: Hosted;
   readonly relay: RelayClient;
   readonly #health: NodeHealth;
   readonly #versions: LogVersions;
-  readonly #revocations = new WeakMap<Ticket, Promise<Revoked>>();
+  readonly #revocations = new WeakMap<Ticket, Revocation>();
   /** The tickets of unanswered calls, with their logs. Such a call must not take effect after a later write. */
   readonly #unrevoked = new Map<Ticket, string | undefined>();
 
@@ -79,7 +84,11 @@ export class Forwarder {
     attempts: Attempts,
   ): Promise<Revoked> {
     const known = this.#revocations.get(ticket);
-    if (known !== undefined) return known;
+    if (known !== undefined) {
+      if (typeof node === 'string' || known.node === node) return known.results;
+      // A failure at the local node is final, so that of another node must not be taken for it.
+      return known.results.catch(() => this.revoke(log, node, ticket, attempts));
+    }
     const results = this.relay
       .send(
         { log, node, timeoutMs: attempts.limit(attemptMs), failsOver: true, deadline: attempts },
@@ -87,7 +96,7 @@ export class Forwarder {
         { ticket },
       )
       .then((reply) => (reply as ResultOf<'revoke'>).results);
-    this.#revocations.set(ticket, results);
+    this.#revocations.set(ticket, { node, results });
     results.then(
       () => this.#unrevoked.delete(ticket),
       (error: unknown) => {

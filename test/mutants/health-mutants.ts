@@ -11,19 +11,24 @@ export const healthMutations: readonly Mutation[] = [
     'false ?',
     'Turns',
   ]),
+  breaks(avoids, 'isolated-placement-kept', 'keeps a placement that omits all healthy nodes', [
+    'isOld || this.#hidesHealthyNodes()',
+    'isOld',
+    'Router',
+  ]),
   breaks(avoids, 'impaired-node-awaited', 'leaves a call at an impaired node until it times out', [
     'call.canMove?.() !== true',
     'true',
     'NodeHealth',
   ]),
   breaks(avoids, 'own-node-kept', 'sends every call to the impaired node of its own directory', [
-    '!this.#health.avoids(local.id)',
-    'true',
+    'return isAvoided &&',
+    'return false &&',
     'Router',
   ]),
   breaks(avoids, 'impaired-host-chosen', 'routes calls without regard to health', [
-    'usable.length > 0',
-    'false',
+    'usable.length > 0 ?',
+    'false ?',
     'Router',
   ]),
   breaks(avoids, 'impaired-node-read', 'reads from a node that is known to be impaired', [

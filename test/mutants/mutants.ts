@@ -375,7 +375,9 @@ export const areas: readonly Area[] = [
     tests: [
       'host/isolated-node.test.js',
       'simulation/liveness/health.slow.js',
+      'simulation/liveness/links.slow.js',
       'simulation/liveness/simulation.slow.js',
+      'simulation/liveness/leaders.slow.js',
     ],
   },
   {

@@ -5,6 +5,8 @@ import { recordsService } from '../../../records/service/protocol.js';
 import type { SimulatedNode } from '../../../testing/simulated-cluster.js';
 import { SimulatedCluster } from '../../../testing/simulated-cluster.js';
 import { firstSeed } from '../../support/seeds.js';
+import { all } from '../../streams/simulated-streams.js';
+import type { Caller } from './deployment.js';
 import { Deployment } from './deployment.js';
 
 async function start() {
@@ -116,6 +118,38 @@ t.test('clients that know of an impaired node send it no call', async (t) => {
   t.equal(relayed.calls, 0);
 });
 
+t.test('an isolated former leader does not hide the quorum from idle clients', async (t) => {
+  const { deployment, cluster, leader, run, isolate } = await start();
+  const setup = await run(deployment.caller('setup'));
+  await run(setup.streams.shard('sharded/', { logs: 1 }));
+  await run(Promise.all(['s', 'sharded/s'].map((path) => setup.streams.create(path))));
+  const calls: Record<string, (caller: Caller) => Promise<unknown>> = {
+    key: ({ keys }) => keys.increment('n'),
+    job: (caller) => caller.add({ queue: 'bull:q' }),
+    'stream append': ({ streams }) => streams.append('s', 'a'),
+    'sharded append': ({ streams }) => streams.append('sharded/s', 'a'),
+    'sharded read': ({ streams }) => all(streams.read('sharded/s')),
+  };
+  const wakeUps: (() => Promise<void>)[] = [];
+  for (const [feature, call] of Object.entries(calls)) {
+    for (const use of ['first', 'second']) {
+      const caller = await run(deployment.caller(`${use} ${feature}`));
+      if (use === 'second') await run(call(caller));
+      wakeUps.push(async () => {
+        t.equal(caller.client[internal].view.leader.id, leader.id, 'the client is uninformed');
+        const startMs = deployment.nowMs;
+        await call(caller);
+        const pauseMs = deployment.nowMs - startMs;
+        t.ok(pauseMs < 1000, `${caller.name}: ${pauseMs} ms`);
+      });
+    }
+  }
+  isolate(leader);
+  // The node now lists only itself, and the clients have not yet checked the members.
+  await cluster.clock.pass(4000);
+  await run(Promise.all(wakeUps.map((wakeUp) => wakeUp())));
+});
+
 t.test("a quiet application's stream write leaves its node if the store is blocked", async (t) => {
   const { deployment, cluster, follower, run, hangDisk, timed } = await start();
   const quiet = await run(deployment.caller('quiet', follower));
@@ -216,3 +250,24 @@ t.test('if the client alone cannot reach the leader, the error begins with that'
     message: new RegExp(`NO_LEADER: ${leader.id}: .*; cluster has no leader that this client`),
   });
 });
+
+for (const stallAtMs of [5000, 6100, 7200]) {
+  t.test(`an election ${stallAtMs} ms into a slow upload does not restart it`, async (t) => {
+    const { deployment, cluster, leader, follower, third, run, hangDisk, timed } = await start();
+    cluster.clients.limitBandwidth('slow', 1e6);
+    const slow = await run(deployment.caller('slow'));
+    const fast = await run(deployment.caller('fast'));
+    await run(slow.streams.create('large', { contentType: 'application/octet-stream' }));
+    const { term } = await leader.status();
+    const stall = async () => {
+      await cluster.sleep(stallAtMs);
+      for (const node of [leader, follower, third]) hangDisk(node, 2000);
+      await fast.client.append('waits for the disks');
+    };
+    // The link needs 10 s.
+    const upload = slow.streams.append('large', Buffer.alloc(1_250_000));
+    const ms = await timed(Promise.all([upload, stall()]));
+    t.ok(ms < 14_000, `${ms} ms`);
+    t.ok((await leader.status()).term > term);
+  });
+}

@@ -67,6 +67,22 @@ t.test("a client's stream append takes 4 hops, also to every shard", async (t) =
   }
 });
 
+// With three voters, a write through a follower takes 4 hops as well, unless that follower is slow.
+t.test("a shard's writes go to its own leader", async (t) => {
+  const { deployment, cluster, leader, member, remote, hops } = await start();
+  await cluster.clock.run(member.streams.shard('sharded/', { logs: 1 }));
+  await cluster.clock.pass(20_000);
+  const { logs } = await cluster.clock.run(deployment.admin.logs.list());
+  if (logs[0]?.leader === leader.id) await cluster.clock.run(deployment.admin.transfer());
+  t.not((await cluster.leader()).id, logs[0]?.leader, 'the default log has another leader');
+  await cluster.clock.run(remote.streams.create('sharded/a'));
+  for (const { id } of cluster.nodes.filter((node) => node.id !== logs[0]?.leader)) {
+    cluster.peers.slow(id, () => 2 * hopMs);
+    t.strictSame(await hops(() => remote.streams.append('sharded/a', 'data')), [4], id);
+    cluster.peers.slow(id, () => hopMs / 2);
+  }
+});
+
 t.test('stream writes return to a leader that has failed once', async (t) => {
   const { cluster, leader, remote, hops } = await start();
   const append = () => remote.streams.append('s', 'data');

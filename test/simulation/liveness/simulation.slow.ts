@@ -1,22 +1,4 @@
-/** No feature fails or pauses for long while one node or link is impaired. main.ts repeats a run. */
-import t from 'tap';
-import { seeds } from '../../support/seeds.js';
-import { atQuickSize } from '../../support/sizes.js';
-import { scenarios, sizeOf } from './scenarios.js';
+/** No feature fails or pauses for long while a follower is impaired, or after all nodes have been replaced. */
+import { testScenarios } from './scenario-tests.js';
 
-/** The quick size has these faults for the other role. */
-const variants = [
-  'follower/dead',
-  'follower/disconnected',
-  'leader/new-address',
-  'leader/other-cluster',
-];
-
-for (const [index, [name, scenario]] of [...scenarios].entries()) {
-  // The offset gives even the quick size both cluster sizes, and different placements.
-  for (const seed of seeds(1, 4).map((each) => each + (index % 5)))
-    t.test(`${name}, seed ${seed}`, { skip: variants.includes(name) && atQuickSize }, async (t) => {
-      const { table, violations } = await scenario({ seed, size: sizeOf(seed) });
-      if (!t.same(violations, [])) t.comment(table);
-    });
-}
+testScenarios((name) => !name.startsWith('link/') && !name.startsWith('leader/'));
