@@ -11,6 +11,7 @@ export interface CallerPlan {
   readonly servers: readonly ServerPlan[];
   /** The node that the process embeds. */
   readonly member?: ServerPlan;
+  readonly electionTimeoutMs?: number | undefined;
   /** A built checkout of LogLog. */
   readonly checkout: string;
   /** The directory in which the clients of the other systems are installed. */

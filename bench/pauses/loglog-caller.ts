@@ -12,7 +12,7 @@ import type { Meter } from './meter.js';
 import { features } from './meter.js';
 
 export async function openLogLog(plan: CallerPlan): Promise<Package.LogLog> {
-  const { member, servers, checkout } = plan;
+  const { member, servers, checkout, electionTimeoutMs } = plan;
   const { open } = (await importFrom(checkout, '@loglog/loglog')) as typeof Package;
   if (member === undefined) return open({ cluster: addressesOf(plan) });
   return open({
@@ -21,6 +21,7 @@ export async function openLogLog(plan: CallerPlan): Promise<Package.LogLog> {
     listen: `${member.host}:${member.port}`,
     peers: Object.fromEntries(servers.map(({ id, host, peerPort }) => [id, `${host}:${peerPort}`])),
     insecure: true,
+    ...(electionTimeoutMs !== undefined && { electionTimeoutMs }),
   });
 }
 
@@ -32,7 +33,8 @@ export function loglogCaller(loglog: Package.LogLog, plan: CallerPlan): Caller {
       );
       await meter.untilRunning(features);
     },
-    fill: (data) => loglog.client.append(data),
+    // With a key, the data reaches the followers only through the leader.
+    fill: (data) => loglog.client.append(data, { key: data.toString('hex', 0, 16) }),
     async leader() {
       const nodes = (await loglog.client.status()).nodes.filter((node) => node.reachable);
       const leader = nodes.find(({ role }) => role === 'leader');

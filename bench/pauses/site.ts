@@ -13,7 +13,10 @@ import { CallerProcess } from './caller-process.js';
 import type { CallerPlan, Leader } from './caller.js';
 import { Volume } from './volume.js';
 
-export interface SiteOptions extends Pick<CallerPlan, 'system' | 'checkout' | 'clients'> {
+export interface SiteOptions extends Pick<
+  CallerPlan,
+  'system' | 'checkout' | 'clients' | 'electionTimeoutMs'
+> {
   readonly directory: string;
   readonly signal: AbortSignal;
   /** Gives each node a file system that can be frozen. */
@@ -146,8 +149,9 @@ export class Site {
   }
 
   #spawn(host: Host, own: Pick<CallerPlan, 'name' | 'servers' | 'member'>): CallerProcess {
-    const { system, checkout, clients, directory, signal } = this.#options;
-    return new CallerProcess(host, { system, checkout, clients, ...own }, directory, signal);
+    const { system, checkout, clients, electionTimeoutMs, directory, signal } = this.#options;
+    const plan = { system, checkout, clients, electionTimeoutMs, ...own };
+    return new CallerProcess(host, plan, directory, signal);
   }
 
   #eventually<Result>(attempt: () => Promise<Result>): Promise<Result> {

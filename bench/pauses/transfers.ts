@@ -33,8 +33,9 @@ export const transfers: ReadonlyMap<string, Transfer> = new Map<string, Transfer
   ['get-key', { ...slow, prepare: 'setKey', step: 'getKey' }],
   ['append-message', { ...large, step: 'appendMessage' }],
   ['read-message', { ...large, prepare: 'appendMessage', step: 'readMessage' }],
+  // Without a key, the client would upload to the followers itself, past the limited links.
   ['replicate', { ...large, link: 'followers', step: 'appendKeyed' }],
-  ['catch-up', { ...large, link: 'follower', prepare: 'appendSmall', step: 'replicate' }],
+  ['catch-up', { ...large, link: 'follower', prepare: 'appendKeyed', step: 'replicate' }],
 ]);
 
 export function runTransfer(
