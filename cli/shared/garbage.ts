@@ -4,6 +4,8 @@ import { runInNewContext } from 'node:vm';
 
 /** An ordinary load stays below it. */
 const buffersBytesMax = 160 * 2 ** 20;
+/** The growth of buffers that triggers a minor collection. */
+const newBuffersBytesMax = 32 * 2 ** 20;
 /** If more buffers are in use, V8 may keep an eighth as much garbage. */
 const garbageShareMax = 0.125;
 /** After a burst of connections, a heap that may grow tenfold would keep hundreds of megabytes of garbage. */
@@ -31,7 +33,7 @@ type Collect = (options?: object) => void;
 export function limitGarbage(): void {
   setFlagsFromString('--expose-gc');
   const collect = runInNewContext('gc') as Collect;
-  const checks = [garbageCheck(collect), freePagesCheck(collect)];
+  const checks = [garbageCheck(collect), newBuffersCheck(collect), freePagesCheck(collect)];
   const options = [...process.execArgv, process.env.NODE_OPTIONS ?? ''];
   if (!options.some((option) => /semi.space/.test(option))) checks.push(youngGenerationCheck());
   setInterval(() => checks.forEach((check) => check()), intervalMs).unref();
@@ -90,6 +92,21 @@ function garbageCheck(collect: Collect, buffersShare = 1, heapShare = 1): () => 
     collect();
     usedBytes = bytes;
     liveHeapBytes = heapBytes;
+  };
+}
+
+/**
+ * Large entries allocate many short-lived buffers but few objects, so V8 rarely collects the young generation. Without this
+ * check, those buffers would reach `buffersBytesMax`, whose major collection pauses the node about ten times as long.
+ */
+function newBuffersCheck(collect: Collect): () => void {
+  let leastBytes = Infinity;
+  return () => {
+    const { external_memory: bytes } = getHeapStatistics();
+    leastBytes = Math.min(leastBytes, bytes);
+    if (bytes - leastBytes < newBuffersBytesMax) return;
+    collect({ type: 'minor' });
+    leastBytes = bytes;
   };
 }
 

@@ -79,3 +79,36 @@ t.test('a node frees the old generation after a burst', async (t) => {
   const args = ['--expose-gc', '--input-type=module', '--eval', program];
   t.equal(spawnSync(process.execPath, args, { env: {} }).stdout.toString(), 'freed\n');
 });
+
+t.test('a node frees short-lived buffers long before a major collection is due', async (t) => {
+  const module = new URL('../../cli/shared/garbage.js', import.meta.url).href;
+  const program = `
+    import { setTimeout as sleep } from 'node:timers/promises';
+    import { getHeapStatistics } from 'node:v8';
+    import { limitGarbage } from '${module}';
+    limitGarbage();
+    let peak = 0;
+    for (let round = 0; round < 30; round += 1) {
+      Buffer.allocUnsafeSlow(4 * 2 ** 20);
+      peak = Math.max(peak, getHeapStatistics().external_memory);
+      await sleep(26);
+    }
+    console.log(String(peak));`;
+  const flags = [
+    '--single-threaded-gc',
+    '--min-semi-space-size=16',
+    '--initial-old-space-size=512',
+  ];
+  const args = [
+    ...v8Flags(process.versions.v8),
+    ...flags,
+    '--input-type=module',
+    '--eval',
+    program,
+  ];
+  const peak = Number.parseInt(
+    spawnSync(process.execPath, args, { env: {} }).stdout.toString(),
+    10,
+  );
+  t.ok(peak < 56 * 2 ** 20, `buffers peaked at ${peak} bytes`);
+});
