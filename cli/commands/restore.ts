@@ -134,8 +134,8 @@ async function restore(source: string, options: RestoreCommandOptions): Promise<
   if (contents && !namesNode)
     await reportContents(options, request, restored, contents, origin?.lastTimeMs);
   else await reportNode(options, request, outcome);
-  // Unless the node has run, it is unknown whether there are streams.
-  if (contents === undefined || (contents.application?.streams ?? 0) > 0) warnOfStreamOffsets();
+  // Unless the stores were rebuilt, it is unknown whether there are streams.
+  if (contents?.application?.streams !== 0) warnOfStreamOffsets();
   failures.check('restore', `${repeat} before starting the node`);
 }
 

@@ -49,6 +49,8 @@ async function archiveLog(
     segmentBytesMax: 65_536,
   };
   await using first = await open(archiving);
+  await first.client.logs.create('orders');
+  await untilArchived(first.client.log('orders'));
   await write(first);
   await appendEntries(first.client, 60);
   const time = new Date();
@@ -84,7 +86,10 @@ for (const [name, { status, skip, write, read }] of Object.entries(features)) {
     t.match(await site.attempt(whole), { status, stderr: /loglog verify/ });
     t.match(
       await site.attempt(`${restore} --data node --id n1 --cluster-name drill`),
-      { status: 0, stderr: /the log is restored, but .*loglog verify/ },
+      {
+        status: 0,
+        stderr: /the log is restored, but .*loglog verify.*logs adopt --all.*stream offsets/s,
+      },
       'the restore of a named node does not depend on the stores',
     );
     repair();
