@@ -127,7 +127,7 @@ async function restore(source: string, options: RestoreCommandOptions): Promise<
   if (adopts)
     failures.check(
       'restore',
-      `${repeat}; to start without those logs, repeat it with --all, --data, --id and --cluster-name`,
+      `${repeat}; to start without those logs, repeat it with --all, --data, --id and --cluster-name, which reports them again but lets the node start`,
     );
   const { restored, contents, omitted, isDefaultOnly } = outcome;
   if (isDefaultOnly) warnOfOmitted(omitted, 'were not restored');

@@ -6,6 +6,8 @@
  */
 import { setMaxListeners } from 'node:events';
 import type { Clock } from '../../../common/clock.js';
+import type { Logger } from '../../../common/logger.js';
+import { withKind } from '../../../common/logger.js';
 import type { ChainPoint } from '../../../proto/chain-point.js';
 import { adjoins } from '../../../proto/batch.js';
 import { asLogLogError, LogLogError } from '../../../proto/errors.js';
@@ -22,9 +24,13 @@ import { batchesOf } from '../../log/recent.js';
 import { isTooLate } from '../../log/trim.js';
 import type { Store } from '../store.js';
 
+/** Readers retry silently, so the node warns when reads of the archive have failed for this long. */
+const outageWarningMs = 20_000;
+
 export interface HistoryParts {
   readonly store: Store;
   readonly clock: Clock;
+  readonly logger: Logger;
   readonly buckets: Buckets;
   readonly coldCache: ColdCache;
   /** Whether anything other than the committed state indicates an archive. */
@@ -37,6 +43,8 @@ export class History {
   readonly #parts: HistoryParts;
   readonly #stopping = new AbortController();
   #cold: ColdReader | undefined;
+  /** Set from the first failed read of the archive until the next successful one. */
+  #outage: { readonly sinceMs: number; hasWarned: boolean } | undefined;
 
   constructor(parts: HistoryParts) {
     const { clock, store } = parts;
@@ -122,14 +130,32 @@ export class History {
     const { store } = this.#parts;
     const { archive } = store.committed;
     try {
-      return await unlessUnmounted(await this.#coldReader(), read);
+      const result = await unlessUnmounted(await this.#coldReader(), read);
+      this.#outage = undefined;
+      return result;
     } catch (error) {
       this.checkRetained(offset);
       // After a restore, the record that says where the objects are is the last batch to be committed.
-      if (isLoss(error) && hasSameObjects(archive, store.tip.archive)) throw error;
+      const isConclusive = isLoss(error) && hasSameObjects(archive, store.tip.archive);
       const reason = `cannot read offset ${offset} from the archive: ${asLogLogError(error).message}`;
-      throw new LogLogError('UNAVAILABLE', reason, { cause: error });
+      const failure = isConclusive
+        ? error
+        : new LogLogError('UNAVAILABLE', reason, { cause: error });
+      if (failure.code === 'UNAVAILABLE') this.#noteFailure(reason);
+      throw failure;
     }
+  }
+
+  #noteFailure(reason: string): void {
+    const { clock, logger } = this.#parts;
+    const nowMs = clock.monotonicMs();
+    const outage = (this.#outage ??= { sinceMs: nowMs, hasWarned: false });
+    if (outage.hasWarned || nowMs - outage.sinceMs < outageWarningMs) return;
+    outage.hasWarned = true;
+    logger.warn(
+      withKind('unreadableArchive', { reason }),
+      'cannot read the archive; readers of evicted entries are waiting',
+    );
   }
 
   async #coldReader(): Promise<ColdReader> {

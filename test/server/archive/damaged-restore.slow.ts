@@ -1,5 +1,5 @@
 /** A restore leaves old segments in the archive, so it meets damage there only when it rebuilds the stores. */
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { chmodSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import t from 'tap';
@@ -61,12 +61,16 @@ async function archiveLog(
   return time;
 }
 
-/** Flips a bit of `value` in each segment that has it. Returns a function that repairs them. */
-function damage(archive: string): () => void {
-  const originals = readdirSync(archive, { recursive: true, encoding: 'utf8' })
+function segmentsWithValue(archive: string): (readonly [path: string, bytes: Buffer])[] {
+  return readdirSync(archive, { recursive: true, encoding: 'utf8' })
     .filter((name) => name.endsWith('.segment'))
     .map((name) => [join(archive, name), readFileSync(join(archive, name))] as const)
     .filter(([, bytes]) => bytes.includes(value));
+}
+
+/** Flips a bit of `value` in each segment that has it. Returns a function that repairs them. */
+function damage(archive: string): () => void {
+  const originals = segmentsWithValue(archive);
   for (const [path, original] of originals) {
     const bytes = Buffer.from(original);
     flipBit(bytes, bytes.indexOf(value));
@@ -100,3 +104,30 @@ for (const [name, { status, skip, write, read }] of Object.entries(features)) {
     }
   });
 }
+
+t.test('a restore ends although an old segment cannot be read', async (t) => {
+  const { write, read } = features.streams;
+  const site = await Deployment.plan(t, 1);
+  const url = pathToFileURL(site.path('archive')).href;
+  const time = await archiveLog(site.path('lost'), url, write);
+  const segments = segmentsWithValue(site.path('archive'));
+  for (const [path] of segments) chmodSync(path, 0);
+  // Root ignores the permissions unless it gives up these capabilities.
+  const prefix =
+    process.getuid?.() === 0
+      ? 'setpriv --bounding-set=-dac_override,-dac_read_search --inh-caps=-all'
+      : '';
+  const restore = `${prefix} "$NODE" "$MAIN" restore ${url} --until ${time.toISOString()}`;
+  const [whole, node] = await Promise.all([
+    site.attempt(`${restore} --data whole`),
+    site.attempt(`${restore} --data node --id n1 --cluster-name drill`),
+  ]);
+  t.match(whole, { status: 3, stderr: /from the archive.*EACCES/ });
+  t.match(node, { status: 0, stderr: /the log is restored, but .*EACCES/ });
+  for (const [path] of segments) chmodSync(path, 0o600);
+  await site.run(`${restore} --data whole`);
+  for (const directory of ['whole', 'node']) {
+    await using restored = await open({ ...options, directory: site.path(directory) });
+    t.same(await read(restored), { value });
+  }
+});

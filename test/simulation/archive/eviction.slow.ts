@@ -1,5 +1,6 @@
 /** Eviction, reads from the archive, and trimming it. */
 import t from 'tap';
+import { quiet } from '../../../common/logger.js';
 import type { Page } from '../../../proto/service.js';
 import type { SimulatedNode } from '../../../testing/simulated-cluster.js';
 import {
@@ -109,6 +110,31 @@ t.test(
     t.strictSame(await site.read(), site.offsets);
   },
 );
+
+t.test('a node warns once per outage that its readers wait for the archive', async (t) => {
+  const site = await ArchivedCluster.start(evicting);
+  await site.append(15);
+  let warnings = 0;
+  const warn = (_: object, message: string) => {
+    if (message.startsWith('cannot read the archive')) warnings += 1;
+  };
+  await site.restart({ ...evicting, logger: { ...quiet, warn } });
+  const node = await site.cluster.leader();
+  for (const [offset, seconds, expected] of [
+    [site.offsets[0] ?? 0, 15, 0],
+    [site.offsets[3] ?? 0, 60, 1],
+    [site.offsets[6] ?? 0, 60, 2],
+  ] as const) {
+    site.store.faults = { outage: 1 };
+    for (let second = 0; second < seconds; second += 5) {
+      await t.rejects(site.run(readAt(node, offset)), { code: 'UNAVAILABLE' });
+      await site.pass(5000);
+    }
+    site.store.faults = {};
+    await site.run(readAt(node, offset));
+    t.equal(warnings, expected);
+  }
+});
 
 t.test('a lost evicted segment suspends eviction until it is trimmed', async (t) => {
   const site = await ArchivedCluster.start(evicting);
