@@ -9,7 +9,7 @@
  *
  * The replacement of another history can have named logs. They count while `replacement/logs/` exists, which moves before `log`.
  */
-import { basename, join } from 'node:path';
+import { basename, join, resolve } from 'node:path';
 import type { Disk } from '../disk/disk.js';
 import { replaceFile } from '../disk/json-file.js';
 import { replicasDirectoryName } from '../identity/replica-label.js';
@@ -37,7 +37,7 @@ export function keptIn(directory: string, firstOffset: number): string {
 
 /** A directory from `keptIn` holds one log. Returns the backup that contains it, in which the named logs have continued. */
 export async function enclosingBackup(disk: Disk, directory: string): Promise<string | undefined> {
-  if (!/^before-\d{16}$/.test(basename(directory))) return undefined;
+  if (!/^before-\d{16}$/.test(basename(resolve(directory)))) return undefined;
   const parent = join(directory, '..');
   // The directory may have been moved, and must remain usable whatever surrounds it.
   const outer = await loadManifest(disk, parent).catch(() => undefined);

@@ -1,6 +1,7 @@
 /** `loglog verify` for the default log, one named log or all logs of an archive, a backup or a stopped node. */
 import { LogLogError } from '../../proto/errors.js';
 import type { LogRecord } from '../log/catalogue.js';
+import { enclosingBackup } from './backup-replacement.js';
 import type { SourceEnvironment, Track } from './log-sources.js';
 import { missingLogReason, otherLog, sourceAt, storedLogs, untracked } from './log-sources.js';
 import type { StoredLog } from './named-logs.js';
@@ -32,7 +33,7 @@ export async function verifyDefaultLog(
 ): Promise<VerifiedLog> {
   const examined = await examine(environment, source, options);
   const listed = examined.flatMap(({ catalogue }) => logsInCatalogue(catalogue));
-  const unchecked = namesOf([...listed, ...(await storedLogs(environment, source))]);
+  const unchecked = namesOf([...listed, ...(await logsOfSource(environment, source, listed))]);
   return { ...resultOf(undefined, source, examined), unchecked };
 }
 
@@ -58,9 +59,9 @@ export async function* verifyAll(
     examined = await examine(environment, source, options);
     return resultOf(undefined, source, examined);
   });
-  // After the default log, so that a running cluster has had the most time to archive a new log.
-  const stored = await storedLogs(environment, source);
   const required = examined.flatMap(requiredLogs);
+  // After the default log, so that a running cluster has had the most time to archive a new log.
+  const stored = await logsOfSource(environment, source, required);
   const names = namesOf([...required, ...stored]);
   const listed = namesOf(examined.flatMap(({ catalogue }) => logsInCatalogue(catalogue)));
   yield { ...root, unchecked: listed.filter((name) => !names.includes(name)) };
@@ -79,6 +80,17 @@ export async function* verifyAll(
       });
     }
   }
+}
+
+/** Like a restore, this takes from the backup around a `before-OFFSET` directory only the logs that its catalogue lists. */
+async function logsOfSource(
+  environment: SourceEnvironment,
+  source: string,
+  listed: readonly { readonly name: string }[],
+): Promise<StoredLog[]> {
+  const stored = await storedLogs(environment, source);
+  if ((await enclosingBackup(environment.disk, source)) === undefined) return stored;
+  return stored.filter((log) => listed.some(({ name }) => name === log.name));
 }
 
 /** A node has only the logs that are placed on it. */

@@ -141,7 +141,11 @@ t.test('a copy in before-OFFSET takes its named logs from the enclosing backup',
   await loglog('backup outer --data growing');
 
   const kept = keptIn('outer', 0);
-  await t.resolves(loglog(`verify ${kept} --all`));
+  const verified = (await loglog(`verify ${kept} --all`)).stdout;
+  t.match(verified, '(log orders)');
+  t.notMatch(verified, 'later', 'a log that was created after the copy does not belong to it');
+  t.notMatch((await loglog(`verify ${kept}`)).stdout, 'later');
+  t.match((await loglog(`verify ${kept}/. --all`)).stdout, '(log orders)');
   const { stdout, stderr } = await loglog(`restore ${kept} --data from-kept --json`);
   t.match(stderr, 'restored from outer, as of its last run');
   t.has(JSON.parse(stdout), { logs: 2, streams: 2 });
