@@ -23,9 +23,23 @@ export async function run(plan) {
     if (value === '') delete process.env[name];
     else process.env[name] = value;
   }
+  refuseWildcardSignals();
   if (plan.collectsRarely) collectRarely();
   if (plan.shared === undefined) await runAsMain(plan.files[0], plan.journal);
   else await runAsSubtests(plan);
+}
+
+/**
+ * A missing process ID easily becomes 0 or 1. As an argument of `process.kill`, 0 addresses the process group of the whole
+ * run, and -1 every process of the user.
+ */
+function refuseWildcardSignals() {
+  const kill = process.kill.bind(process);
+  process.kill = (pid, signal) => {
+    if ([0, -1].includes(Number(pid)))
+      throw new RangeError(`a test may signal only its own processes, not process ID '${pid}'`);
+    return kill(pid, signal);
+  };
 }
 
 /** By default, the buffers of simulated disks cause a major collection per second, which takes a sixth of the time. */

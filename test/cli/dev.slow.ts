@@ -73,7 +73,7 @@ t.test('dev survives a killed leader and prints how to start it again', async (t
   await shell.append([], 'before\n');
 
   const killed = dev.printed.lines.length;
-  process.kill(dev.processIds.get(dev.leader) ?? 0, 'SIGKILL');
+  process.kill(Number(dev.processIds.get(dev.leader)), 'SIGKILL');
   await shell.append([], 'after\n');
   await dev.printed.match(new RegExp(`^${dev.leader}, process \\d+, ended: SIGKILL$`), killed);
   const [, newLeader] = await dev.printed.match(/^(n\d) leads, term \d+$/, killed);

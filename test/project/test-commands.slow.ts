@@ -81,6 +81,19 @@ t.test('a passing run is brief, and a failing one shows the values and the warni
   });
 });
 
+t.test('a signal to a missing process ID fails its test, and spares the run', async (t) => {
+  // Signal 0 has no effect, which matters for -1 if the guard is broken.
+  const files = writeTests(t, {
+    group: `t.test('kills', async () => process.kill(0, 'SIGKILL'));`,
+    everyone: `t.test('probes', async (t) => t.ok(process.kill(-1, 0)));`,
+    own: `t.test('probes', async (t) => t.ok(process.kill(process.pid, 0)));`,
+  });
+  const { status, stdout } = await start(t, 'fast', files).ended;
+  t.equal(status, 1);
+  t.match(stdout, /only its own processes, not process ID '0'/);
+  t.same(stdout.match(/(?<=^# Failed: .*\/)\w+(?=\.mjs)/gm)?.toSorted(), ['everyone', 'group']);
+});
+
 t.test('a mistyped file or seed is refused', async (t) => {
   const files = writeTests(t, { passing });
   for (const script of ['fast', 'slow'] as const) {

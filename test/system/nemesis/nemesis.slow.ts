@@ -5,7 +5,7 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
-import { until } from '../../support/embedded-cluster.js';
+import { until } from '../../support/host-process.js';
 import { seededRandom } from '../../../testing/seeded-random.js';
 import { sized } from '../../support/sizes.js';
 import { temporaryDirectory } from '../../support/temporary.js';
@@ -51,10 +51,12 @@ t.test('a node that ends by itself is a problem, and is started again', async (t
   const cluster = await NemesisCluster.plan(1, [], volumes, directory, story);
   t.teardown(() => cluster.close());
   await cluster.create();
-  const before = (await cluster.statuses()).get('n1')?.processId ?? 0;
+  // On a busy host, a status can time out.
+  const processId = async () => (await cluster.statuses()).get('n1')?.processId;
+  const before = await until('the status of n1', processId);
   process.kill(before, 'SIGKILL');
   await until('another process', async () => {
-    const now = (await cluster.statuses()).get('n1')?.processId;
+    const now = await processId();
     return now !== undefined && now !== before;
   });
   t.equal(story.problems.length, 1);
