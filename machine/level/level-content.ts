@@ -7,6 +7,7 @@ import type { StoredValue } from '../store/state-disk.js';
 import type { Head, ValueRecord } from './level-records.js';
 import { checksumOf, decodeRecord, keyPrefix } from './level-records.js';
 import type { Source } from './level-source.js';
+import { verifyShadowed } from './shadowed-records.js';
 import type { ValueFiles } from './value-files.js';
 
 /** Reads the whole database, and verifies it against the sum in its head. Throws StoreDamaged. */
@@ -40,13 +41,20 @@ export function locateValues(source: Source, files: ValueFiles, index: KeyIndex)
   for (let page; (page = pages.next()) !== undefined;) {
     for (let at = 0; at < page.count; at += 1) {
       if (!isInFile(page.numberAt(at))) continue;
-      const key = page.keyAt(at);
+      const [key, checksum] = [page.keyAt(at), checksumIn(page.numberAt(at))];
+      const verify = (stored: Buffer | undefined): void => {
+        const record = stored && decodeRecord(key, stored);
+        // An outdated location would let the file of the current one be deleted.
+        if (record?.checksum !== checksum)
+          throw new StoreDamaged('a value does not match its checksum');
+        if ('location' in record) locate(files, key, record);
+      };
       const stored = source.get(keyPrefix + key);
-      const record = stored && decodeRecord(key, stored);
-      // An outdated location would let the file of the current one be deleted.
-      if (record?.checksum !== checksumIn(page.numberAt(at)))
-        throw new StoreDamaged('a value does not match its checksum');
-      if ('location' in record) locate(files, key, record);
+      try {
+        verify(stored);
+      } catch (error) {
+        verifyShadowed(error, source.location, keyPrefix + key, verify);
+      }
     }
   }
 }
@@ -60,8 +68,23 @@ function locate(
     throw new StoreDamaged('a file of values is missing or incomplete');
 }
 
-/** The value in a record of LevelDB, if it is the one that the entry describes. Throws StoreDamaged. */
+/** The value that the entry describes. `stored` is what LevelDB has returned for the key. Throws StoreDamaged. */
 export function verifiedValue(
+  source: Source,
+  key: string,
+  entry: IndexEntry,
+  stored: StoredValue | undefined,
+  files: ValueFiles,
+): StoredValue {
+  try {
+    return valueIn(key, entry, stored, files);
+  } catch (error) {
+    const verify = (record: Buffer): StoredValue => valueIn(key, entry, record, files);
+    return verifyShadowed(error, source.location, keyPrefix + key, verify);
+  }
+}
+
+function valueIn(
   key: string,
   entry: IndexEntry,
   stored: StoredValue | undefined,

@@ -31,6 +31,7 @@ import { destroyDatabase, explainedByDamage } from './level-database.js';
 import { decodeHead, encodeHead, formats, headKey, keyPrefix } from './level-records.js';
 import { hasSpaceToOpen } from './level-space.js';
 import { ReadAhead } from './read-ahead.js';
+import { RepeatedDeletions } from './repeated-deletions.js';
 import { StoreDirectory } from './store-directory.js';
 import { indexFilesIn } from './store-files.js';
 import type { Change, DiskSnapshot, StateDisk, StoredValue } from '../store/state-disk.js';
@@ -73,6 +74,7 @@ export class LevelDisk implements StateDisk {
   #source: Source | undefined;
   #compaction: LevelCompaction | undefined;
   #tables: TableCheck | undefined;
+  readonly #deletions = new RepeatedDeletions(() => this.#files.pins.size > 0);
   #lastBatch = 0;
   /** The stamp of the last batch; undefined if a release before 0.4.0 has written that. */
   #stamp: string | undefined;
@@ -298,7 +300,7 @@ export class LevelDisk implements StateDisk {
       const [at, isText] = [keyPrefix + key, isInlineText(entry)];
       const stored =
         ahead?.take(at, isText) ?? this.#open[isText ? 'getText' : 'get'](at, ahead?.snapshot);
-      return verifiedValue(key, entry, stored, this.#files);
+      return verifiedValue(this.#open, key, entry, stored, this.#files);
     } catch (error) {
       throw this.#noted(error);
     }
@@ -343,7 +345,8 @@ export class LevelDisk implements StateDisk {
     const format = this.#hasValueFiles ? formats.valueFiles : plain;
     const head = encodeHead({ format, owner: this.#owner, applied, metadata, sum: this.index.sum });
     const stamp = stampOf(this.#lastBatch + 1, head);
-    const operations = changes.operations.concat(
+    const keyOperations = this.#deletions.before(changes.operations);
+    const operations = keyOperations.concat(
       operation(headKey, head),
       operation(markerPrefix + this.#lastBatch, undefined),
       operation(markerPrefix + (this.#lastBatch + 1), Buffer.alloc(0)),
@@ -358,6 +361,7 @@ export class LevelDisk implements StateDisk {
       this.#failure = { error, batch };
       throw error;
     }
+    this.#deletions.record(keyOperations);
     this.#lastBatch += 1;
     this.applied = applied;
     this.metadata = metadata;
@@ -383,13 +387,14 @@ export class LevelDisk implements StateDisk {
     this.#exclusively(() => this.#tidy()).catch(() => undefined);
   }
 
-  /** Deletes unused value files, and empties the sparsest one if there is much dead data. */
+  /** Deletes unused value files, empties the sparsest one if there is much dead data, and repeats deletions. */
   async #tidy(): Promise<void> {
     this.#isTidying = false;
     if (this.#failure !== undefined || this.damage !== undefined) return;
     await this.#files.removeUnused();
-    const keys = this.#isClosed ? [] : this.#files.keysToMove();
-    if (keys.length === 0) return;
+    if (this.#isClosed) return;
+    const keys = this.#files.keysToMove();
+    if (keys.length === 0 && !this.#deletions.isDue) return;
     const changes = keys.map((key) => [key, this.read(key)] as const);
     await this.#write(changes, this.applied, this.metadata);
     this.#tidySoon();

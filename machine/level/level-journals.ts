@@ -73,8 +73,13 @@ function addedTable(edit: Scanner): Table {
     level,
     first: first.toString('latin1', 0, first.length - keySuffixBytes),
     last: last.toString('latin1', 0, last.length - keySuffixBytes),
-    sequence: first.readBigUInt64LE(first.length - keySuffixBytes) >> 8n,
+    sequence: sequenceIn(first),
   };
+}
+
+/** `key` ends with its suffix. */
+export function sequenceIn(key: Buffer): bigint {
+  return key.readBigUInt64LE(key.length - keySuffixBytes) >> 8n;
 }
 
 function skipField(tag: number, edit: Scanner): void {

@@ -2,10 +2,11 @@
  * Reads the files of a closed LevelDB. LevelDB itself must write a table and a manifest to open, so on a full disk this
  * class stands in for it. It changes no file, and the files must not change while it is in use.
  *
- * The data is a list of sorted runs, newest first: the write-ahead logs, each table of level 0, and each further level.
- * The first run that has a key decides (LevelDB's doc/impl.md). Only the first is in memory, as it is in LevelDB.
+ * The data is a list of sorted runs: the write-ahead logs, each table of level 0, and each further level (LevelDB's
+ * doc/impl.md). Only the first is in memory, as it is in LevelDB. Of the entries of one key, the highest sequence number
+ * decides, because a later run can hold a newer entry (shadowed-records.ts).
  */
-import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
+import { closeSync, fstatSync, openSync, readFileSync, readSync } from 'node:fs';
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ownedCopy } from '../../proto/owned-bytes.js';
@@ -13,15 +14,19 @@ import { StoreDamaged } from '../failures.js';
 import type { BlockRange } from './level-blocks.js';
 import { entriesIn, footerBytes, matchesChecksum, Scanner } from './level-blocks.js';
 import type { Manifest, Table } from './level-journals.js';
-import { decodeManifest, deletionType, keySuffixBytes, operationsIn } from './level-journals.js';
+import { decodeManifest, deletionType, keySuffixBytes } from './level-journals.js';
+import { operationsIn, sequenceIn } from './level-journals.js';
 
 const levelCount = 7;
 
 /** LevelDB keeps as many tables open. */
 const cachedIndexesMax = 64;
 
+/** Exceeds every sequence number, since the write-ahead logs are newer than the tables. */
+const recentSequence = 2n ** 56n;
+
 /** The key is in Latin-1. A deletion has no value. */
-type Entry = readonly [key: string, value: Buffer | undefined];
+type Entry = readonly [key: string, value: Buffer | undefined, sequence: bigint];
 
 /** No key in the block is greater than `last`. */
 interface IndexedBlock extends BlockRange {
@@ -41,7 +46,7 @@ export class LevelReader {
     const names = await readdir(directory);
     const read = (name: string): Promise<Buffer> => readFile(join(directory, name));
     const { tables, logNumber }: Manifest = names.includes('CURRENT')
-      ? decodeManifest(await read(String(await read('CURRENT')).trimEnd()))
+      ? readManifest(directory)
       : { tables: [], logNumber: 0 };
     const logs = names
       .filter((name) => /^\d+\.log$/.test(name) && parseInt(name) >= logNumber)
@@ -50,6 +55,15 @@ export class LevelReader {
     for (const name of logs)
       for (const [key, value] of operationsIn(await read(name))) recent.set(key, value);
     return new LevelReader(directory, recent, runsOf(tables));
+  }
+
+  /**
+   * Every value of a key that the tables hold, newest first. The database may be open, in which case a compaction can
+   * delete a table meanwhile. Throws ENOENT then, and StoreDamaged.
+   */
+  static valuesInTables(directory: string, text: string): Buffer[] {
+    const reader = new LevelReader(directory, new Map(), runsOf(readManifest(directory).tables));
+    return reader.#tableEntriesOf(storedKey(text)).flatMap(([, value]) => value ?? []);
   }
 
   private constructor(
@@ -64,23 +78,26 @@ export class LevelReader {
 
   /** The caller owns the result. Throws StoreDamaged. */
   get(text: string): Buffer | undefined {
-    const value = this.#find(storedKey(text));
+    const key = storedKey(text);
+    const value = this.#recent.has(key) ? this.#recent.get(key) : this.#tableEntriesOf(key)[0]?.[1];
     return value && ownedCopy(value);
   }
 
   /** The entries from this key on, in order. The caller must not modify the values. Throws StoreDamaged. */
   *entries(text: string): Generator<[key: string, value: Buffer], void> {
     const from = storedKey(text);
-    const recent = [...this.#recent].filter(([key]) => key >= from);
+    const recent = [...this.#recent]
+      .filter(([key]) => key >= from)
+      .map(([key, value]): Entry => [key, value, recentSequence]);
     const runs: Iterator<Entry, void>[] = [
-      recent.sort(([a], [b]) => (a < b ? -1 : 1)).values(),
+      recent.sort(byKeyThenAge).values(),
       ...this.#runs.map((run) => this.#entriesOf(run, from)),
     ];
     const heads = runs.map((run) => run.next().value);
     for (;;) {
       let least: Entry | undefined;
       for (const head of heads)
-        if (head && (least === undefined || head[0] < least[0])) least = head;
+        if (head && (least === undefined || byKeyThenAge(head, least) < 0)) least = head;
       if (least === undefined) return;
       const [key, value] = least;
       for (const [i, run] of runs.entries())
@@ -89,15 +106,17 @@ export class LevelReader {
     }
   }
 
-  #find(key: string): Buffer | undefined {
-    if (this.#recent.has(key)) return this.#recent.get(key);
+  /** Newest first. */
+  #tableEntriesOf(key: string): Entry[] {
+    const found: Entry[] = [];
     for (const run of this.#runs) {
-      const table = run[firstReaching(run, key)];
-      if (table === undefined || table.first > key) continue;
-      const [entry] = this.#entriesOf([table], key);
-      if (entry?.[0] === key) return entry[1];
+      const tables = run.filter(({ first, last }) => first <= key && key <= last);
+      for (const entry of this.#entriesOf(tables, key)) {
+        if (entry[0] !== key) break;
+        found.push(entry);
+      }
     }
-    return undefined;
+    return found.sort(byKeyThenAge);
   }
 
   /** The entries of one key follow each other, newest first. */
@@ -110,7 +129,8 @@ export class LevelReader {
         )) {
           const key = suffixed.slice(0, -keySuffixBytes);
           if (key < from) continue;
-          yield [key, suffixed.charCodeAt(key.length) === deletionType ? undefined : value];
+          const suffix = Buffer.from(suffixed.slice(key.length), 'latin1');
+          yield [key, suffix[0] === deletionType ? undefined : value, sequenceIn(suffix)];
         }
       }
     }
@@ -134,6 +154,15 @@ export class LevelReader {
       closeSync(file);
     }
   }
+}
+
+function readManifest(directory: string): Manifest {
+  const name = readFileSync(join(directory, 'CURRENT'), 'utf8').trimEnd();
+  return decodeManifest(readFileSync(join(directory, name)));
+}
+
+function byKeyThenAge([key, , sequence]: Entry, [otherKey, , otherSequence]: Entry): number {
+  return (key === otherKey ? sequence > otherSequence : key < otherKey) ? -1 : 1;
 }
 
 function storedKey(text: string): string {

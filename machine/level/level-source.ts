@@ -18,6 +18,8 @@ export type LevelSnapshot = ReturnType<Database['snapshot']>;
 type Slice = readonly (readonly [key: string, value: Buffer])[];
 
 export interface Source {
+  /** The path of the files. */
+  readonly location: string;
   /** Undefined if the files are read directly. They do not change then, so reads need no snapshot. */
   readonly database: Database | undefined;
   /** Why LevelDB has failed to open. */
@@ -36,7 +38,7 @@ export async function openSource(
   openTablesMax?: number,
 ): Promise<Source> {
   try {
-    return await databaseSource(await openDatabase(directory, openTablesMax));
+    return await databaseSource(directory, await openDatabase(directory, openTablesMax));
   } catch (error) {
     if (!isDiskFull(error)) throw error;
     const shortage = new StoreFailure((error as Error).cause ?? error, true);
@@ -45,7 +47,7 @@ export async function openSource(
   }
 }
 
-async function databaseSource(database: Database): Promise<Source> {
+async function databaseSource({ location }: StoreDirectory, database: Database): Promise<Source> {
   // classic-level 3.0.0 truncates a string key if a multi-byte character crosses the end of its reused buffer.
   const read = <Value>(
     key: string,
@@ -59,6 +61,7 @@ async function databaseSource(database: Database): Promise<Source> {
     });
   try {
     return {
+      location,
       database,
       lastBatch: await markedBatch(database),
       get: (key, snapshot) => read<Buffer>(key, 'buffer', snapshot),
@@ -76,6 +79,7 @@ async function fileSource({ location }: StoreDirectory, shortage: StoreFailure):
   const [first, second] = reader.entries(markerPrefix);
   const keys = [first, second].flatMap((entry) => entry?.[0] ?? []);
   return {
+    location,
     database: undefined,
     shortage,
     lastBatch: checkedMarker(keys.filter((key) => key.startsWith(markerPrefix))) ?? 0,

@@ -326,7 +326,11 @@ export const areas: readonly Area[] = [
     name: 'stores',
     mutations: storeMutations,
     isCore: false,
-    tests: ['machine/damage.slow.js', 'machine/store-files.slow.js'],
+    tests: [
+      'machine/damage.slow.js',
+      'machine/store-files.slow.js',
+      'machine/shadowed-records.slow.js',
+    ],
   },
   {
     name: 'index',

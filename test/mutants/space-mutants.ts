@@ -202,4 +202,19 @@ export const storeMutations: readonly Mutation[] = [
     'false',
     'removeUnused',
   ]),
+  breaks(intact, 'shadowed-is-damage', "trusts LevelDB's point read to be current", [
+    'LevelReader.valuesInTables(directory, key)',
+    '[]',
+    'recordsOf',
+  ]),
+  breaks(intact, 'deletion-not-repeated', 'trusts LevelDB to keep a key deleted', [
+    'this.#keys.size < keysMax',
+    'false',
+    'record',
+  ]),
+  breaks(intact, 'deletion-undoes-write', 'repeats a deletion after a newer write', [
+    'deletions.concat(operations)',
+    'operations.concat(deletions)',
+    'before',
+  ]),
 ];
