@@ -31,7 +31,7 @@ import { destroyDatabase, explainedByDamage } from './level-database.js';
 import { decodeHead, encodeHead, formats, headKey, keyPrefix } from './level-records.js';
 import { hasSpaceToOpen } from './level-space.js';
 import { ReadAhead } from './read-ahead.js';
-import { RepeatedDeletions } from './repeated-deletions.js';
+import { RepeatedOperations } from './repeated-operations.js';
 import { StoreDirectory } from './store-directory.js';
 import { indexFilesIn } from './store-files.js';
 import type { Change, DiskSnapshot, StateDisk, StoredValue } from '../store/state-disk.js';
@@ -74,7 +74,7 @@ export class LevelDisk implements StateDisk {
   #source: Source | undefined;
   #compaction: LevelCompaction | undefined;
   #tables: TableCheck | undefined;
-  readonly #deletions = new RepeatedDeletions(() => this.#files.pins.size > 0);
+  readonly #repeated = new RepeatedOperations(() => this.#files.pins.size > 0 && !this.#isClosed);
   #lastBatch = 0;
   /** The stamp of the last batch; undefined if a release before 0.4.0 has written that. */
   #stamp: string | undefined;
@@ -176,6 +176,7 @@ export class LevelDisk implements StateDisk {
   }
 
   async #replaceWithEmpty(): Promise<void> {
+    this.#repeated.clear();
     await this.#closeDatabase();
     await destroyDatabase(this.#directory.location);
     await this.#files.clear();
@@ -209,6 +210,9 @@ export class LevelDisk implements StateDisk {
   async close(): Promise<void> {
     this.#isClosed = true;
     await this.#last;
+    // Without them, the worst outcome is a rebuild.
+    if (this.#repeated.isDue)
+      await this.#exclusively(() => this.#repeatAll()).catch(() => undefined);
     await this.#tables?.close();
     // A successor replays the changes in about the time that a save would take.
     if (this.#stamp !== undefined && this.#isSettled && !isTerminating())
@@ -217,6 +221,11 @@ export class LevelDisk implements StateDisk {
     await this.#files.close();
     await this.#closeDatabase();
     await this.#directory.close();
+  }
+
+  async #repeatAll(): Promise<void> {
+    while (this.#repeated.isDue && this.#failure === undefined)
+      await this.#write([], this.applied, this.metadata);
   }
 
   get #open(): Source {
@@ -345,11 +354,12 @@ export class LevelDisk implements StateDisk {
     const format = this.#hasValueFiles ? formats.valueFiles : plain;
     const head = encodeHead({ format, owner: this.#owner, applied, metadata, sum: this.index.sum });
     const stamp = stampOf(this.#lastBatch + 1, head);
-    const keyOperations = this.#deletions.before(changes.operations);
-    const operations = keyOperations.concat(
-      operation(headKey, head),
-      operation(markerPrefix + this.#lastBatch, undefined),
-      operation(markerPrefix + (this.#lastBatch + 1), Buffer.alloc(0)),
+    const operations = this.#repeated.before(
+      changes.operations.concat(
+        operation(headKey, head),
+        operation(markerPrefix + this.#lastBatch, undefined),
+        operation(markerPrefix + (this.#lastBatch + 1), Buffer.alloc(0)),
+      ),
     );
     const { database } = this.#open;
     assert(database !== undefined, 'a store has recovered before it is written');
@@ -361,7 +371,7 @@ export class LevelDisk implements StateDisk {
       this.#failure = { error, batch };
       throw error;
     }
-    this.#deletions.record(keyOperations);
+    this.#repeated.record(operations);
     this.#lastBatch += 1;
     this.applied = applied;
     this.metadata = metadata;
@@ -387,14 +397,14 @@ export class LevelDisk implements StateDisk {
     this.#exclusively(() => this.#tidy()).catch(() => undefined);
   }
 
-  /** Deletes unused value files, empties the sparsest one if there is much dead data, and repeats deletions. */
+  /** Deletes unused value files, empties the sparsest one if there is much dead data, and writes due repetitions. */
   async #tidy(): Promise<void> {
     this.#isTidying = false;
     if (this.#failure !== undefined || this.damage !== undefined) return;
     await this.#files.removeUnused();
     if (this.#isClosed) return;
     const keys = this.#files.keysToMove();
-    if (keys.length === 0 && !this.#deletions.isDue) return;
+    if (keys.length === 0 && !this.#repeated.isDue) return;
     const changes = keys.map((key) => [key, this.read(key)] as const);
     await this.#write(changes, this.applied, this.metadata);
     this.#tidySoon();

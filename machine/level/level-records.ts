@@ -92,6 +92,14 @@ export function encodeLocated(isJson: boolean, checksum: number, location: Value
   return record;
 }
 
+export function isLocated(record: StoredValue): boolean {
+  return (
+    typeof record !== 'string' &&
+    record.length === locatedBytes &&
+    ((record[0] ?? 0) & fileBit) !== 0
+  );
+}
+
 /** Throws StoreDamaged. The checksum of inline bytes is computed, and the caller must compare it. */
 export function decodeRecord(key: string, record: Buffer): ValueRecord {
   const kind = record[0] ?? Infinity;

@@ -33,13 +33,15 @@ export function verifyShadowed<Result>(
   throw failure;
 }
 
-/** Empty if the tables cannot be read. */
+/** Empty if the tables are damaged. A system error, such as a lack of file descriptors, is not damage and is thrown. */
 function recordsOf(directory: string, key: string): Buffer[] {
   for (let attempt = 0; attempt < attemptsMax; attempt += 1) {
     try {
       return LevelReader.valuesInTables(directory, key);
     } catch (error) {
-      if ((error as NodeJS.ErrnoException).code !== 'ENOENT') break;
+      const { code, syscall } = error as NodeJS.ErrnoException;
+      if (syscall === undefined) break;
+      if (code !== 'ENOENT') throw error;
     }
   }
   return [];

@@ -17,24 +17,27 @@ const inlineBytes = 7000;
 const keys = Array.from({ length: 500 }, (_, i) => String(1000 + i));
 const [first, hot, last] = ['1000', '1001', '1499'];
 
-/** Opens a store, and finds its LevelDB. */
 async function openDisk(t: Test, directory: string): Promise<[LevelDisk, Database]> {
   const disk = await LevelDisk.open(directory, owner);
   t.teardown(() => disk.close());
   disk.allowValueFiles();
+  return [disk, databaseOf(t, disk)];
+}
+
+function databaseOf(t: Test, disk: LevelDisk): Database {
   const prototype: Database = ClassicLevel.prototype;
   const calls = t.capture(prototype, 'snapshot', Reflect.get(prototype, 'snapshot'));
   disk.snapshot().close();
   const database = calls()[0]?.receiver as Database;
   calls.restore();
-  return [disk, database];
+  return database;
 }
 
 /** Leaves `current` on level 2, below older entries of its key on level 1. */
 async function shadowed(
   t: Test,
   current: Buffer | string | undefined,
-  meanwhile?: (write: Write) => Promise<void>,
+  meanwhile?: (write: Write, disk: LevelDisk) => Promise<void>,
 ) {
   const directory = join(await temporaryDirectory(t), 'store');
   const [disk, database] = await openDisk(t, directory);
@@ -57,7 +60,7 @@ async function shadowed(
   await database.compactRange(`k:${first}`, `k:${first}`);
   // If this fails after an update of classic-level, LevelDB has been fixed. Older stores can still have such tables.
   t.notSame(database.getSync(`k:${hot}`), record, 'LevelDB returns an older record');
-  await meanwhile?.(write);
+  await meanwhile?.(write, disk);
   snapshot.close();
   return { directory, disk, database, record, write };
 }
@@ -100,6 +103,38 @@ t.test('a deleted key does not return when LevelDB drops its deletion', async (t
   await disk.close();
   const [reopened] = await openDisk(t, directory);
   t.strictSame([reopened.damage, reopened.read(hot)], [undefined, undefined]);
+});
+
+t.test('a close during the snapshot still repeats its deletions', async (t) => {
+  const { directory } = await shadowed(t, undefined, (_write, disk) => disk.close());
+  const [reopened, database] = await openDisk(t, directory);
+  await reopened.write([[first, values.bytes]], reopened.applied + 1);
+  await database.compactRange(`k:${first}`, `k:${first}`);
+  t.strictSame(await database.keys({ gte: `k:${hot}`, lte: `k:${hot}` }).all(), []);
+});
+
+t.test('the newest location of a value in a file is written again', async (t) => {
+  const { database, record, write } = await shadowed(t, values['a value in a file']);
+  await write();
+  t.strictSame(database.getSync(`k:${hot}`), record);
+});
+
+t.test('nothing is repeated in a store that was cleared', async (t) => {
+  const large = values['a value in a file'];
+  const { disk, write } = await shadowed(t, large, (_write, disk) => disk.clear());
+  await write([first, values.bytes]);
+  const database = databaseOf(t, disk);
+  t.strictSame(await database.keys({ gte: 'k:' }).all(), [`k:${first}`]);
+});
+
+t.test('a lack of file descriptors during the search is not damage', async (t) => {
+  const { disk } = await shadowed(t, values.bytes);
+  const calls = t.capture(LevelReader, 'valuesInTables', () => {
+    throw Object.assign(new Error('too many open files'), { code: 'EMFILE', syscall: 'open' });
+  });
+  t.throws(() => disk.read(hot), { code: 'EMFILE' });
+  calls.restore();
+  t.strictSame([disk.damage, disk.read(hot)], [undefined, values.bytes]);
 });
 
 t.test('a key that is written again after its deletion stays', async (t) => {

@@ -208,13 +208,13 @@ export const storeMutations: readonly Mutation[] = [
     'recordsOf',
   ]),
   breaks(intact, 'deletion-not-repeated', 'trusts LevelDB to keep a key deleted', [
-    'this.#keys.size < keysMax',
+    "operation.type === 'del'",
     'false',
-    'record',
+    'needsRepeating',
   ]),
   breaks(intact, 'deletion-undoes-write', 'repeats a deletion after a newer write', [
-    'deletions.concat(operations)',
-    'operations.concat(deletions)',
+    'repeated.concat(operations)',
+    'operations.concat(repeated)',
     'before',
   ]),
 ];
