@@ -133,9 +133,14 @@ const withoutHandler = `
   }, 5);
   await keys.get('k');`;
 
+/** An idle client of a cluster exits by itself, on a busy host before the signal arrives. */
+const aliveUntilSignal = `
+  const alive = setInterval(() => {}, 1000);
+  process.once('SIGTERM', () => clearInterval(alive));`;
+
 // The first tests mostly wait, so they start first.
 t.test('calls that are repeated during an outage do not keep the process alive', async (t) => {
-  const body = `
+  const body = `${aliveUntilSignal}
     process.once('SIGTERM', () => {
       const repeat = () => streams.append('s', 'x').catch(({ code }) => code === 'CLOSED' || repeat());
       repeat();
@@ -219,7 +224,7 @@ t.test('long polls end with the live readers', async (t) => {
 });
 
 /** A worker without a server or timer. SIGUSR2 starts its loop. */
-const workerOf = (call: string): string => `
+const workerOf = (call: string): string => `${aliveUntilSignal}
   let stopping = false;
   process.once('SIGTERM', () => console.log('stopping', (stopping = true)));
   process.once('SIGUSR2', async () => {

@@ -18,6 +18,10 @@ import { range, TestClient } from './clients.js';
 
 const main = fileURLToPath(new URL('./application-main.js', import.meta.url));
 
+/** These tests kill the leader, so a client may ask a node during the election. */
+const electionWarning =
+  /^\(node:\d+\) LogLogWarning: the cluster has no leader\nterm=\d+\n(\(Use .*\n)?/gm;
+
 interface Application {
   readonly port: number;
   readonly child: ChildProcess;
@@ -32,7 +36,11 @@ async function start(t: Test, options: OpenOptions): Promise<Application> {
   );
   let errors = '';
   child.stderr.on('data', (data: Buffer) => (errors += data.toString()));
-  const ended = once(child, 'close').then(([code, signal]) => ({ code, signal, errors }));
+  const ended = once(child, 'close').then(([code, signal]) => ({
+    code,
+    signal,
+    errors: errors.replace(electionWarning, ''),
+  }));
   const [line] = await Promise.race([once(child.stdout, 'data'), ended.then(() => [])]);
   if (line === undefined) throw new Error(`the application has not started: ${errors}`);
   const port = Number(String(line));
