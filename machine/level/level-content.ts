@@ -53,7 +53,7 @@ export function locateValues(source: Source, files: ValueFiles, index: KeyIndex)
       try {
         verify(stored);
       } catch (error) {
-        verifyShadowed(error, source.location, keyPrefix + key, verify);
+        verifyShadowed(error, { source, key: keyPrefix + key }, verify);
       }
     }
   }
@@ -68,23 +68,8 @@ function locate(
     throw new StoreDamaged('a file of values is missing or incomplete');
 }
 
-/** The value that the entry describes. `stored` is what LevelDB has returned for the key. Throws StoreDamaged. */
+/** The value in a record of LevelDB, if it is the one that the entry describes. Throws StoreDamaged. */
 export function verifiedValue(
-  source: Source,
-  key: string,
-  entry: IndexEntry,
-  stored: StoredValue | undefined,
-  files: ValueFiles,
-): StoredValue {
-  try {
-    return valueIn(key, entry, stored, files);
-  } catch (error) {
-    const verify = (record: Buffer): StoredValue => valueIn(key, entry, record, files);
-    return verifyShadowed(error, source.location, keyPrefix + key, verify);
-  }
-}
-
-function valueIn(
   key: string,
   entry: IndexEntry,
   stored: StoredValue | undefined,

@@ -32,6 +32,7 @@ import { decodeHead, encodeHead, formats, headKey, keyPrefix } from './level-rec
 import { hasSpaceToOpen } from './level-space.js';
 import { ReadAhead } from './read-ahead.js';
 import { RepeatedOperations } from './repeated-operations.js';
+import { verifyShadowed } from './shadowed-records.js';
 import { StoreDirectory } from './store-directory.js';
 import { indexFilesIn } from './store-files.js';
 import type { Change, DiskSnapshot, StateDisk, StoredValue } from '../store/state-disk.js';
@@ -306,10 +307,16 @@ export class LevelDisk implements StateDisk {
     const obstacle = this.damage ?? this.outage;
     if (obstacle !== undefined) throw obstacle;
     try {
-      const [at, isText] = [keyPrefix + key, isInlineText(entry)];
-      const stored =
-        ahead?.take(at, isText) ?? this.#open[isText ? 'getText' : 'get'](at, ahead?.snapshot);
-      return verifiedValue(this.#open, key, entry, stored, this.#files);
+      const [source, at, isText] = [this.#open, keyPrefix + key, isInlineText(entry)];
+      const snapshot = ahead?.snapshot;
+      const stored = ahead?.take(at, isText) ?? source[isText ? 'getText' : 'get'](at, snapshot);
+      try {
+        return verifiedValue(key, entry, stored, this.#files);
+      } catch (error) {
+        return verifyShadowed(error, { source, key: at, snapshot }, (record) =>
+          verifiedValue(key, entry, record, this.#files),
+        );
+      }
     } catch (error) {
       throw this.#noted(error);
     }

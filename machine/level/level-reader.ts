@@ -58,12 +58,19 @@ export class LevelReader {
   }
 
   /**
-   * Every value of a key that the tables hold, newest first. The database may be open, in which case a compaction can
-   * delete a table meanwhile. Throws ENOENT then, and StoreDamaged.
+   * The values of a key that lie below an older entry of it, newest first. The database may be open, in which case a
+   * compaction can delete a table meanwhile. Throws ENOENT then, and StoreDamaged.
    */
-  static valuesInTables(directory: string, text: string): Buffer[] {
+  static shadowedValues(directory: string, text: string): Buffer[] {
     const reader = new LevelReader(directory, new Map(), runsOf(readManifest(directory).tables));
-    return reader.#tableEntriesOf(storedKey(text)).flatMap(([, value]) => value ?? []);
+    const shadowed: Entry[] = [];
+    let oldest = recentSequence;
+    for (const entry of reader.#tableEntriesOf(storedKey(text))) {
+      const [, , sequence] = entry;
+      if (sequence > oldest) shadowed.push(entry);
+      else oldest = sequence;
+    }
+    return shadowed.sort(byKeyThenAge).flatMap(([, value]) => value ?? []);
   }
 
   private constructor(
@@ -79,7 +86,9 @@ export class LevelReader {
   /** The caller owns the result. Throws StoreDamaged. */
   get(text: string): Buffer | undefined {
     const key = storedKey(text);
-    const value = this.#recent.has(key) ? this.#recent.get(key) : this.#tableEntriesOf(key)[0]?.[1];
+    const value = this.#recent.has(key)
+      ? this.#recent.get(key)
+      : this.#tableEntriesOf(key).sort(byKeyThenAge)[0]?.[1];
     return value && ownedCopy(value);
   }
 
@@ -106,7 +115,7 @@ export class LevelReader {
     }
   }
 
-  /** Newest first. */
+  /** In the order in which LevelDB's point read meets them. */
   #tableEntriesOf(key: string): Entry[] {
     const found: Entry[] = [];
     for (const run of this.#runs) {
@@ -116,7 +125,7 @@ export class LevelReader {
         found.push(entry);
       }
     }
-    return found.sort(byKeyThenAge);
+    return found;
   }
 
   /** The entries of one key follow each other, newest first. */

@@ -8,36 +8,44 @@
 import { ownedCopy } from '../../proto/owned-bytes.js';
 import { StoreDamaged } from '../failures.js';
 import { LevelReader } from './level-reader.js';
+import type { LevelSnapshot, Source } from './level-source.js';
 
 /** An attempt fails if a compaction ends during it. */
 const attemptsMax = 5;
 
+export interface PointRead {
+  readonly source: Source;
+  /** With its prefix. */
+  readonly key: string;
+  readonly snapshot?: LevelSnapshot | undefined;
+}
+
 /**
- * Call after `verify` has rejected the result of a point read with `failure`. Returns its result for the newest record of
- * the key that it accepts. Throws `failure` if there is none.
+ * Call after `verify` has rejected the result of a point read with `failure`. Returns its result for the newest shadowed
+ * record that it accepts. Throws StoreDamaged if there is none.
  */
 export function verifyShadowed<Result>(
   failure: unknown,
-  directory: string,
-  key: string,
-  verify: (record: Buffer) => Result,
+  { source, key, snapshot }: PointRead,
+  verify: (record: Buffer | undefined) => Result,
 ): Result {
   if (!(failure instanceof StoreDamaged)) throw failure;
-  for (const record of recordsOf(directory, key)) {
+  for (const record of recordsOf(source.location, key)) {
     try {
       return verify(ownedCopy(record));
     } catch (error) {
       if (!(error instanceof StoreDamaged)) throw error;
     }
   }
-  throw failure;
+  // A compaction may have removed the older entry since the first read.
+  return verify(source.get(key, snapshot));
 }
 
 /** Empty if the tables are damaged. A system error, such as a lack of file descriptors, is not damage and is thrown. */
 function recordsOf(directory: string, key: string): Buffer[] {
   for (let attempt = 0; attempt < attemptsMax; attempt += 1) {
     try {
-      return LevelReader.valuesInTables(directory, key);
+      return LevelReader.shadowedValues(directory, key);
     } catch (error) {
       const { code, syscall } = error as NodeJS.ErrnoException;
       if (syscall === undefined) break;

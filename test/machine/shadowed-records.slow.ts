@@ -129,12 +129,23 @@ t.test('nothing is repeated in a store that was cleared', async (t) => {
 
 t.test('a lack of file descriptors during the search is not damage', async (t) => {
   const { disk } = await shadowed(t, values.bytes);
-  const calls = t.capture(LevelReader, 'valuesInTables', () => {
+  const calls = t.capture(LevelReader, 'shadowedValues', () => {
     throw Object.assign(new Error('too many open files'), { code: 'EMFILE', syscall: 'open' });
   });
   t.throws(() => disk.read(hot), { code: 'EMFILE' });
   calls.restore();
   t.strictSame([disk.damage, disk.read(hot)], [undefined, values.bytes]);
+});
+
+t.test('a compaction between the point read and the search is not damage', async (t) => {
+  const { disk, database } = await shadowed(t, values.bytes);
+  const outdated = database.getSync(`k:${hot}`);
+  await database.compactRange('\0', '\x7f');
+  const calls = t.capture(database, 'getSync', () => {
+    calls.restore();
+    return outdated;
+  });
+  t.strictSame([disk.read(hot), disk.damage], [values.bytes, undefined]);
 });
 
 t.test('a key that is written again after its deletion stays', async (t) => {

@@ -203,7 +203,7 @@ export const storeMutations: readonly Mutation[] = [
     'removeUnused',
   ]),
   breaks(intact, 'shadowed-is-damage', "trusts LevelDB's point read to be current", [
-    'LevelReader.valuesInTables(directory, key)',
+    'LevelReader.shadowedValues(directory, key)',
     '[]',
     'recordsOf',
   ]),
