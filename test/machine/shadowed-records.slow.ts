@@ -5,7 +5,7 @@ import type { Test } from 'tap';
 import t from 'tap';
 import { LevelDisk } from '../../machine/level/level-disk.js';
 import { LevelReader } from '../../machine/level/level-reader.js';
-import type { Change } from '../../machine/store/state-disk.js';
+import type { Change, DiskSnapshot } from '../../machine/store/state-disk.js';
 import { seededRandom } from '../../testing/seeded-random.js';
 import { temporaryDirectory } from '../support/temporary.js';
 
@@ -37,7 +37,7 @@ function databaseOf(t: Test, disk: LevelDisk): Database {
 async function shadowed(
   t: Test,
   current: Buffer | string | undefined,
-  meanwhile?: (write: Write, disk: LevelDisk) => Promise<void>,
+  meanwhile?: (write: Write, disk: LevelDisk, snapshot: DiskSnapshot) => Promise<void>,
 ) {
   const directory = join(await temporaryDirectory(t), 'store');
   const [disk, database] = await openDisk(t, directory);
@@ -60,7 +60,7 @@ async function shadowed(
   await database.compactRange(`k:${first}`, `k:${first}`);
   // If this fails after an update of classic-level, LevelDB has been fixed. Older stores can still have such tables.
   t.notSame(database.getSync(`k:${hot}`), record, 'LevelDB returns an older record');
-  await meanwhile?.(write, disk);
+  await meanwhile?.(write, disk, snapshot);
   snapshot.close();
   return { directory, disk, database, record, write };
 }
@@ -152,10 +152,13 @@ t.test('a key that is written again after its deletion stays', async (t) => {
   const during = await shadowed(t, undefined, (write) => write([hot, values.bytes]));
   await during.write();
   t.strictSame(during.disk.read(hot), values.bytes, 'during the snapshot');
-  const after = await shadowed(t, undefined);
-  await after.write([hot, values.bytes]);
+  const after = await shadowed(t, undefined, async (write, _disk, snapshot) => {
+    const written = write([hot, values.bytes]);
+    snapshot.close();
+    await written;
+  });
   await after.write();
-  t.strictSame(after.disk.read(hot), values.bytes, 'after it');
+  t.strictSame(after.disk.read(hot), values.bytes, 'in the batch that repeats the deletion');
 });
 
 t.test('a value that no table has is still damage', async (t) => {

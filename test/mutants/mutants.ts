@@ -327,9 +327,9 @@ export const areas: readonly Area[] = [
     mutations: storeMutations,
     isCore: false,
     tests: [
+      'machine/shadowed-records.slow.js',
       'machine/damage.slow.js',
       'machine/store-files.slow.js',
-      'machine/shadowed-records.slow.js',
     ],
   },
   {

@@ -208,8 +208,8 @@ export const storeMutations: readonly Mutation[] = [
     'recordsOf',
   ]),
   breaks(intact, 'deletion-not-repeated', 'trusts LevelDB to keep a key deleted', [
-    "operation.type === 'del'",
-    'false',
+    "operation.type === 'del' || isLocated(operation.value)",
+    "operation.type !== 'del' && isLocated(operation.value)",
     'needsRepeating',
   ]),
   breaks(intact, 'deletion-undoes-write', 'repeats a deletion after a newer write', [
