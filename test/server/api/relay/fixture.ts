@@ -3,6 +3,7 @@ import type { Test } from 'tap';
 import { grpcTransportAs } from '../../../../client/transport/grpc-transport.js';
 import type { Deferred } from '../../../../common/call-scope.js';
 import { deferred } from '../../../../common/call-scope.js';
+import { systemClock } from '../../../../common/system.js';
 import type { RelayReply, RelayRequest, RelayService } from '../../../../proto/relay.js';
 import type { WaitForCapacity } from '../../../../proto/service.js';
 import { GrpcServer } from '../../../../server/api/grpc-server.js';
@@ -50,6 +51,9 @@ export async function openRelayStream(api: RelayService): Promise<void> {
 }
 
 export async function serveEcho(t: Test, options: { connectionsMax?: number } = {}) {
+  // A client whose event loop seems busy makes unary calls, which would change the counts and the order on a busy host.
+  const nowMs = systemClock.monotonicMs();
+  t.capture(systemClock, 'monotonicMs', () => nowMs);
   const service = echoService();
   const counts = { grpcCalls: 0 };
   const admit = () => ((counts.grpcCalls += 1), service);
