@@ -104,6 +104,11 @@ export function setReleased(isReleased: boolean): void {
   for (const handle of state.handles) handle[isReleased ? 'unref' : 'ref']();
 }
 
+/** Whether the process has been released, and no call keeps it alive. */
+export function isExiting(): boolean {
+  return state.isReleased && calls.inProgress === 0;
+}
+
 /** Also counts the later calls of a copy of 0.10.0 in this process. */
 export function countCallsOfEarlierRelease(): void {
   state.watcher = keepingAlive;

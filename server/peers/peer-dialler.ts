@@ -1,7 +1,6 @@
 /** The connection that a node dials to another one: that node's messages arrive on it. */
 import type { Socket } from 'node:net';
 import { type RawData, WebSocket } from 'ws';
-import { addEmitter } from '../../common/keep-alive.js';
 import type { Timer } from '../../common/clock.js';
 import type { NodeId } from '../raft/types.js';
 import { HandshakeTimeout } from './handshake-timeout.js';
@@ -27,6 +26,7 @@ import {
   unproven,
 } from './peer-connections.js';
 import type { PeerHandlers, PeerMessage } from './peer-messages.js';
+import { openPeerSocket, whenOvertaken } from './peer-socket.js';
 
 /** Short, because followers of a leader that was killed wait for this dial to be refused. */
 const redialMsMin = 20;
@@ -120,7 +120,7 @@ export class PeerDialler {
 
   #dial(): void {
     const { clock, certificates } = this.#options;
-    const { websocket, isReached } = this.#open();
+    const { websocket, isReached } = openPeerSocket(this.address, this.#options);
     this.#websocket = websocket;
     this.#process = null;
     let hello: PeerHello | undefined;
@@ -131,12 +131,7 @@ export class PeerDialler {
       websocket.terminate();
     };
     const startMs = clock.monotonicMs();
-    const timeoutMs = this.#timeout.ms;
-    const timer = clock.after(timeoutMs, () => {
-      // Waiting longer for a host that does not answer at all would only delay the next attempt.
-      if (isReached()) this.#timeout.expired();
-      end('absence', `no hello within ${timeoutMs} ms`);
-    });
+    const timer = this.#limitHandshake(isReached, (reason) => end('absence', reason));
     websocket.on('error', (error) => {
       problem ??= { type: isOfCertificate(error) ? 'rejection' : 'absence', reason: error.message };
       if (isRefusal(error) && !this.#closed) this.#handlers.onGone(this.#peer);
@@ -194,6 +189,27 @@ export class PeerDialler {
     return heartbeats;
   }
 
+  /** Calls `fail` if the handshake times out, or if a later connection shows that it has stalled. */
+  #limitHandshake(isReached: () => boolean, fail: (reason: string) => void): Timer {
+    const timeoutMs = this.#timeout.ms;
+    const timer = this.#options.clock.after(timeoutMs, () => {
+      trials.cancel();
+      // Waiting longer for a host that does not answer at all would only delay the next attempt.
+      if (isReached()) this.#timeout.expired();
+      fail(`no hello within ${timeoutMs} ms`);
+    });
+    const trials = whenOvertaken(this.address, this.#options, () => {
+      this.#redialMs = 0;
+      fail('the handshake has stalled');
+    });
+    return {
+      cancel() {
+        timer.cancel();
+        trials.cancel();
+      },
+    };
+  }
+
   /** Pings the peer, and follows the progress of what it sends. */
   #watch(websocket: WebSocket, socket: Socket, heartbeats: ImpliedHeartbeats): void {
     const { clock, roundTrips } = this.#options;
@@ -207,22 +223,6 @@ export class PeerDialler {
       // This listener follows that of ws, which emits the frames of a chunk synchronously.
       socket.on('data', () => heartbeats.afterChunk());
     });
-  }
-
-  /** `isReached` tells whether the peer's host has accepted the TCP connection. */
-  #open(): { websocket: WebSocket; isReached: () => boolean } {
-    const { messageBytesMax, certificates, path = '' } = this.#options;
-    const scheme = certificates === undefined ? 'ws' : 'wss';
-    let socket: Socket | undefined;
-    const websocket = new WebSocket(`${scheme}://${this.address}${path}`, {
-      perMessageDeflate: false,
-      maxPayload: messageBytesMax,
-      agent: certificates?.agent(),
-      finishRequest(request) {
-        request.once('socket', (assigned) => addEmitter((socket = assigned))).end();
-      },
-    });
-    return { websocket, isReached: () => socket?.connecting === false };
   }
 
   /** The answer to this node's hello, or what is wrong with it. */
