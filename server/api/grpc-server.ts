@@ -23,6 +23,7 @@ import type { ServeCall } from './methods.js';
 import { grpcMethodsOf } from './methods.js';
 import type { ServerCall } from './server-call.js';
 import { reflectionMethods } from './reflection-methods.js';
+import { StatusAnnouncer } from './status-announcer.js';
 
 /** For requests and replies, until they have been handled and sent. */
 export const clientMemory: MemoryLimits = {
@@ -82,6 +83,8 @@ export class GrpcServer {
         else call.end({ code: grpcStatus.UNIMPLEMENTED, details: `unknown method ${path}` });
       },
     );
+    const announcer = new StatusAnnouncer(service);
+    connections.onSession = (session) => announcer.add(session);
     const sockets = createSockets(options, (socket) => {
       connections.add(socket);
       destroyAtExit(socket);
