@@ -6,9 +6,7 @@ import { explained, reasonOf, sleep } from '../common/call-scope.js';
 import type { Route } from './calls.js';
 import { ask } from './calls.js';
 import type { ClusterView } from './cluster-view.js';
-
-const listAttemptMs = 2000;
-const changeAttemptMs = 10_000;
+import { attemptMs, slowAttemptMs } from './timing.js';
 
 /** How often a creation or move is checked for completion. */
 const progressIntervalMs = 100;
@@ -26,7 +24,7 @@ export function listLogs(
     what: 'listing the logs',
     // A node lists only the peers that it reaches, so an isolated follower would hide the quorum.
     route: route.type === 'any' ? { type: 'any', prefersLeader: true } : route,
-    attemptTimeoutMs: listAttemptMs,
+    attemptTimeoutMs: attemptMs,
     ask: (service, attempt) => service.listLogs({ linearizable, ...root.identity() }, attempt),
   });
 }
@@ -39,7 +37,7 @@ export function changeLogs(
   return ask(root, signal, {
     what: 'changing the logs',
     route: { type: 'leader' },
-    attemptTimeoutMs: changeAttemptMs,
+    attemptTimeoutMs: slowAttemptMs,
     ask: (service, attempt) => service.changeLogs({ change, ...root.identity() }, attempt),
   });
 }

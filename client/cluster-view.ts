@@ -1,25 +1,25 @@
 /**
- * What a client knows of its cluster: the nodes, their addresses, and the leader. It learns from
- * every status reply and every hint, and asks when a call needs to know more.
+ * What a client knows of one log. It joins the parts in cluster/: `Discovery` requests statuses over the `Connections`,
+ * and each reply updates the `MemberAddresses`, the `LeaderTracker` and `NodeHealth`.
  */
 import type { Clock, RandomSource, Timer } from '../common/clock.js';
 import type { Logger } from '../common/logger.js';
-import { quiet, withKind } from '../common/logger.js';
-import { asLogLogError, LogLogError } from '../proto/errors.js';
+import { quiet } from '../common/logger.js';
+import { LogLogError } from '../proto/errors.js';
 import type { LocalRelay } from '../proto/local-relay.js';
 import type { NodeApi } from '../proto/methods.js';
-import type {
-  ChangeMembersReply,
-  LeaderChange,
-  NodeAddress,
-  NodeStatus,
-} from '../proto/service.js';
-import { commonVersion, lineagesDiffer, protocolVersions } from '../proto/service.js';
+import type { ChangeMembersReply, LeaderChange, NodeStatus } from '../proto/service.js';
 import { Backoff, deferred, Scope, untilAborted } from '../common/call-scope.js';
+import { Connections } from './cluster/connections.js';
+import { Discovery } from './cluster/discovery.js';
+import type { KnownLeader, MemberReport } from './cluster/leader-tracker.js';
+import { LeaderTracker } from './cluster/leader-tracker.js';
+import { MemberAddresses } from './cluster/member-addresses.js';
 import { NodeHealth } from './health/node-health.js';
 import { StatusRequests } from './health/status-requests.js';
+import { checkMs, idleCheckMs, slowCheckMs } from './timing.js';
 import { FanOut } from './write/fan-out.js';
-import type { Connection, Transport } from './transport/transport.js';
+import type { Transport } from './transport/transport.js';
 
 export interface Environment {
   readonly transport: Transport;
@@ -49,55 +49,17 @@ export interface Member {
   readonly answers: boolean;
 }
 
-export interface KnownLeader {
-  readonly id?: string;
-  readonly term: number;
-}
-
-interface KnownAddress {
-  address: string;
-  /** Whether the node itself has answered there, and not failed since. */
-  proven: boolean;
-}
-
-/** How often an idle client checks the members, which may all be replaced before its next call. */
-const membersCheckMs = 5000;
-/** Further requests to a slow address that is not a member's. They keep the process of an unclosed client alive. */
-const lateRetriesMax = 5;
-/** Shorter than other waits, because appends wait for the answer. */
-export const pollBackoffMsMax = 250;
-
 export class ClusterView {
   readonly environment: Environment;
   readonly fanOut: FanOut;
   readonly health: NodeHealth;
+  protected readonly discovery: Discovery;
   readonly #statusRequests: StatusRequests;
-  readonly #logger: Logger;
-  #seeds: readonly string[];
+  readonly #connections: Connections;
+  readonly #addresses: MemberAddresses;
+  readonly #leaders: LeaderTracker;
   readonly #closing: Scope;
-  readonly #connections = new Map<string, Connection>();
-  /** Addresses with a status request in flight. */
-  readonly #polls = new Set<string>();
-  /** Addresses whose first status request has not ended. */
-  readonly #firstPolls = new Set<string>();
-  /** The caller's addresses whose first status request has not ended. */
-  readonly #unheard: Set<string>;
-  /** Whether an admitted node with a leader has answered. */
-  #hasServingNode = false;
-  /** Whether the first replies have shown who the members are. */
-  #isInformed = false;
-  readonly #failures = new Map<string, LogLogError>();
-  readonly #places = new Map<string, KnownAddress>();
   readonly #listeners = new Set<() => void>();
-  #clusterId: string | undefined;
-  #lineage: number | undefined;
-  #nodes: readonly NodeAddress[] = [];
-  /** The commit offset of the node that supplied the member list. */
-  #nodesOffset = 0;
-  #leader: KnownLeader = { term: 0 };
-  #broken: LogLogError | undefined;
-  /** Whether the view broke after it had known its cluster. A reply of a member then repairs it. */
-  #hasLostCluster = false;
   #membersCheck: Timer | undefined;
 
   /** A named log passes the view of the default log as `root`. */
@@ -107,23 +69,40 @@ export class ClusterView {
     clusterId?: string,
     root?: ClusterView,
   ) {
+    const { clock, localNode, logger = quiet } = environment;
     this.environment = environment;
-    this.fanOut = environment.createFanOut?.(environment.clock) ?? new FanOut(environment.clock);
-    this.#logger = environment.logger ?? quiet;
-    this.#seeds = seeds;
-    this.#unheard = new Set(seeds);
-    this.#clusterId = clusterId;
-    this.#closing = new Scope(environment.clock, 'the client', {});
-    this.#statusRequests = root ? root.#statusRequests : new StatusRequests(environment.clock);
+    this.fanOut = environment.createFanOut?.(clock) ?? new FanOut(clock);
+    this.#closing = new Scope(clock, 'the client', {});
+    this.#statusRequests = root ? root.#statusRequests : new StatusRequests(clock);
+    this.#connections = new Connections(environment.transport);
+    this.#addresses = new MemberAddresses(logger);
+    this.#leaders = new LeaderTracker(logger);
+    this.discovery = new Discovery(
+      {
+        connections: this.#connections,
+        addresses: this.#addresses,
+        requests: this.#statusRequests,
+        logger,
+        closing: this.closing,
+        onStatus: (...reply) => this.#learn(...reply),
+        onFailure: (address, error, isFirstReply) => {
+          for (const id of this.#addresses.nodesAt(address)) this.#lose(id, error);
+          this.onPollFailure(address, error, isFirstReply);
+        },
+        onChange: () => this.#changed(),
+      },
+      seeds,
+      clusterId,
+    );
     this.health = new NodeHealth(
       {
-        clock: environment.clock,
-        localNode: environment.localNode,
-        members: () => this.#nodes,
-        poll: (id) => this.#pollNode(id),
+        clock,
+        localNode,
+        members: () => this.#addresses.nodes,
+        poll: (id, isRoutine) => this.#pollNode(id, isRoutine),
         isCongested: () => this.#statusRequests.isCongested,
         transferredBytes: (id) =>
-          this.#connections.get(this.#places.get(id)?.address ?? '')?.transferredBytes?.() ?? 0,
+          this.#connections.find(this.#addresses.of(id))?.transferredBytes?.() ?? 0,
       },
       root?.health,
     );
@@ -131,7 +110,7 @@ export class ClusterView {
   }
 
   get clusterId(): string | undefined {
-    return this.#clusterId;
+    return this.discovery.clusterId;
   }
 
   /** Aborted when the view is closed. */
@@ -149,7 +128,7 @@ export class ClusterView {
    * to another cluster; if the whole cluster was replaced, the next refresh breaks the view.
    */
   isMisrouted({ code }: LogLogError): boolean {
-    return code === 'WRONG_CLUSTER' && this.#broken === undefined;
+    return code === 'WRONG_CLUSTER' && this.broken === undefined;
   }
 
   /** Whether the log has left some of these nodes. If so, the view has learned its current members. */
@@ -164,57 +143,46 @@ export class ClusterView {
   get members(): readonly Member[] {
     // A node that lost its disk has nothing to read until it is admitted, which requires a quorum.
     const isAdmitted = (id: string): boolean => this.health.statusOf(id)?.admitted === true;
-    const hasAdmitted = this.#nodes.some(
-      ({ id }) => isAdmitted(id) && this.#places.get(id)?.proven,
-    );
-    return this.#nodes.map(({ id, votes }) => {
-      const place = this.#places.get(id);
-      if (place === undefined) return { id, votes, answers: false };
-      return {
-        id,
-        votes,
-        address: place.address,
-        answers: place.proven && (isAdmitted(id) || !hasAdmitted),
-      };
+    const addresses = this.#addresses;
+    const hasAdmitted = addresses.nodes.some(({ id }) => isAdmitted(id) && addresses.isProven(id));
+    return addresses.nodes.map(({ id, votes }) => {
+      const address = addresses.of(id);
+      if (address === undefined) return { id, votes, answers: false };
+      const answers = addresses.isProven(id) && (isAdmitted(id) || !hasAdmitted);
+      return { id, votes, address, answers };
     });
   }
 
   get leader(): KnownLeader {
-    return this.#leader;
+    return this.#leaders.leader;
   }
 
   /** Set when the seeds turn out to be several clusters, or to speak another protocol version, or the log is deleted. */
   get broken(): LogLogError | undefined {
-    return this.#broken;
+    return this.discovery.state.error;
   }
 
-  /**
-   * Resolves once a node has answered; keeps asking until then. A removed or empty node has an outdated member
-   * list, so after a reply that is not from an admitted node with a leader, the other addresses get one attempt.
-   * So do addresses that the reply does not list, because they may belong to a second cluster.
-   */
+  /** Resolves once the members are known; keeps asking until then. */
   async ready(signal: AbortSignal): Promise<void> {
-    const backoff = new Backoff(this.environment.random, pollBackoffMsMax);
-    const settled = () => this.#isInformed || this.#broken !== undefined;
+    const backoff = new Backoff(this.environment.random, checkMs);
+    const settled = (): boolean => this.discovery.state.name !== 'searching';
     while (!settled()) {
       this.refresh();
       await this.until(settled, backoff.next(), signal);
     }
-    if (this.#broken !== undefined) throw this.#broken;
+    if (this.broken !== undefined) throw this.broken;
   }
 
   /** Asks every node for its status, in the background, except those with a request in flight. */
   refresh(): void {
-    if (this.#closing.signal.aborted) return;
-    const places = [...this.#places.values()].map((place) => place.address);
-    for (const address of new Set([...this.#seeds, ...places])) void this.#poll(address);
+    this.discovery.pollAll();
   }
 
   /** Undefined while the node's address is unknown. */
   findService(id: string): NodeApi | undefined {
-    const place = this.#places.get(id);
-    if (place === undefined || this.#closing.signal.aborted) return undefined;
-    return this.#open(place.address).service;
+    const address = this.#addresses.of(id);
+    if (address === undefined || this.closing.aborted) return undefined;
+    return this.#connections.open(address).service;
   }
 
   /** Like `findService`, but throws UNAVAILABLE if the address is unknown. */
@@ -227,12 +195,12 @@ export class ClusterView {
 
   /** Part of every request, so that no other cluster answers it. */
   identity(): { clusterId?: string } {
-    return this.#clusterId === undefined ? {} : { clusterId: this.#clusterId };
+    return this.clusterId === undefined ? {} : { clusterId: this.clusterId };
   }
 
   /** Throws UNKNOWN_NODE. */
   checkMember(id: string, subject = 'cluster'): void {
-    const ids = this.#nodes.map((node) => node.id);
+    const ids = this.#addresses.nodes.map((node) => node.id);
     if (ids.includes(id)) return;
     // It may have joined since. A client that asks for nothing else would never hear of that.
     this.refresh();
@@ -241,29 +209,18 @@ export class ClusterView {
   }
 
   noteLeader(change: LeaderChange): void {
-    const { leader, term } = change;
-    if (leader !== undefined) this.#learnPlace(leader.id, leader.address);
-    const known = this.#leader;
-    if (term < known.term || (term === known.term && known.id !== undefined)) return;
-    this.#leader = leader === undefined ? { term } : { id: leader.id, term };
-    if (leader === undefined) this.#logger.warn({ term }, 'the cluster has no leader');
-    else this.#logger.info({ leader: leader.id, term }, 'the cluster has a leader');
-    this.#changed();
+    if (change.leader !== undefined) this.#learnAddress(change.leader);
+    if (this.#leaders.note(change)) this.#changed();
   }
 
-  noteMembers({ nodes, commitOffset }: ChangeMembersReply): void {
-    // A node that was removed, or has been down, knows an outdated list.
-    if (commitOffset >= this.#nodesOffset) {
-      this.#nodes = nodes;
-      this.#nodesOffset = commitOffset;
-    }
-    for (const { id, address } of nodes) this.#learnPlace(id, address);
+  noteMembers(reply: ChangeMembersReply): void {
+    this.#addresses.noteList(reply);
+    for (const node of reply.nodes) this.#learnAddress(node);
   }
 
   /** The node did not answer at its address, so another address may replace it. */
   noteUnreachable(id: string): void {
-    const place = this.#places.get(id);
-    if (place !== undefined) this.#lose(id, place, 'the connection was closed');
+    this.#addresses.disprove(id, 'the connection was closed');
   }
 
   /** A node has rejected a call with this error. */
@@ -277,37 +234,23 @@ export class ClusterView {
 
   /** Describes why each seed has not answered, for error messages. */
   describeFailures(): string {
-    const reasons = this.#seeds.map(
-      (address) => `${address}: ${this.#failures.get(address)?.message ?? 'no reply'}`,
-    );
-    return reasons.join('; ');
+    return this.discovery.describeFailures();
   }
 
   /** NO_LEADER with the reasons that the nodes give; undefined if one of them says it leads. */
   noLeader(subject = 'cluster'): LogLogError | undefined {
-    const reasons: string[] = [];
-    for (const { id, address = '' } of this.members) {
-      const failure = this.#failures.get(address)?.message;
-      const { role, stalled } = this.health.statusOf(id) ?? {};
-      if (failure === undefined && role === 'leader') return undefined;
-      const reason = failure ?? stalled;
-      if (reason !== undefined) reasons.push(`${id}: ${reason}`);
-    }
-    // If the nodes that answer have a leader, or none answers, the fault may well be in this client's connections.
-    const answers = this.#nodes.flatMap(({ id }) => this.health.statusOf(id) ?? []);
-    const isUnreached =
-      reasons.length > 0 && answers.every(({ leader }) => leader.leader !== undefined);
-    const parts = isUnreached
-      ? [...reasons, `${subject} has no leader that this client can reach`]
-      : [`${subject} has no leader`, ...reasons];
-    return new LogLogError('NO_LEADER', parts.join('; '));
+    return this.#leaders.explain(subject, this.#reports);
+  }
+
+  /** Undefined unless other nodes follow a leader that does not answer this client. */
+  describeUnreachedLeader(): string | undefined {
+    return this.#leaders.describeUnreached(this.#reports);
   }
 
   close(error: LogLogError): void {
     this.#closing.abort(error);
     this.#membersCheck?.cancel();
-    for (const connection of this.#connections.values()) connection.close();
-    this.#connections.clear();
+    this.#connections.close();
     this.#listeners.clear();
   }
 
@@ -320,58 +263,38 @@ export class ClusterView {
 
   /** `isFirstReply` says that the client is still finding out which cluster its addresses name. */
   protected onPollFailure(address: string, error: LogLogError, isFirstReply: boolean): void {
-    // Later a token may have expired, and the next one is accepted.
-    const isFatal = isForeign(error) || (isDenial(error) && this.#nodes.length === 0);
-    if (isFatal && isFirstReply && this.#seeds.includes(address)) return this.break(error);
-    if (this.#broken !== undefined) return;
-    // One reused address does not show that the cluster was replaced.
-    const foreign = this.#seeds.flatMap((seed) => this.#failures.get(seed) ?? []).filter(isForeign);
-    const isSilent = this.members.every(
-      ({ address: at }) => at === undefined || this.#failures.has(at),
-    );
-    if (!isSilent || foreign[0] === undefined || 2 * foreign.length <= this.#seeds.length) return;
-    this.#hasLostCluster = true;
-    this.break(foreign[0]);
-  }
-
-  /** Fails the waiting calls and all later ones. */
-  protected break(error: LogLogError): void {
-    if (this.#broken !== undefined) return;
-    this.#broken = error;
-    this.#changed();
-  }
-
-  /** Fails the waiting calls only. */
-  protected interrupt(error: LogLogError): void {
-    if (this.#broken !== undefined) return;
-    this.break(error);
-    this.#broken = undefined;
+    const before = this.discovery.state;
+    this.discovery.judgeFailure(address, error, isFirstReply);
+    if (this.discovery.state !== before) this.#checkMembersLater();
   }
 
   /** Polls these addresses from now on, and forgets the nodes that have left. */
   protected reseed(clusterId: string | undefined, seeds: readonly string[]): void {
     if (this.closing.aborted) return;
-    const added = seeds.filter((address) => !this.#seeds.includes(address));
-    this.#clusterId = clusterId;
-    this.#seeds = seeds;
     this.#forgetFormerMembers();
-    for (const address of added) void this.#poll(address);
+    this.discovery.reseed(clusterId, seeds);
     this.#changed();
   }
 
-  #forgetFormerMembers(): void {
-    for (const [id, { proven }] of this.#places) {
-      if (proven || this.#nodes.some((node) => node.id === id)) continue;
-      this.#places.delete(id);
-      this.health.forget(id);
-    }
+  get #reports(): MemberReport[] {
+    return this.members.map(({ id, address }) => ({
+      id,
+      address,
+      status: this.health.statusOf(id),
+      failure: this.#connections.failures.get(address ?? '')?.message,
+    }));
   }
 
+  #forgetFormerMembers(): void {
+    for (const id of this.#addresses.removeFormer()) this.health.forget(id);
+  }
+
+  /** All members may be replaced before an idle client's next call. A lost cluster is found only by this check. */
   #checkMembersLater(): void {
-    this.#membersCheck = this.environment.backgroundTimers?.after(
-      membersCheckMs,
-      this.#checkMembers,
-    );
+    const delayMs = this.discovery.state.name === 'lost' ? slowCheckMs : idleCheckMs;
+    this.#membersCheck?.cancel();
+    if (this.closing.aborted) return;
+    this.#membersCheck = this.environment.backgroundTimers?.after(delayMs, this.#checkMembers);
   }
 
   /** A field, because a background timer holds its callback weakly. */
@@ -379,178 +302,49 @@ export class ClusterView {
     this.#checkMembersLater();
     this.#forgetFormerMembers();
     // Each request with an expired token would be logged by its node.
-    const isAnswered = this.members.some(({ answers }) => answers);
-    if (!isAnswered && [...this.#failures.values()].some(isDenial)) return;
-    const { id = '' } = this.#leader;
-    if (this.health.isHealthy(id)) this.#pollNode(id);
-    else if (this.#isInformed || this.environment.localRelay !== undefined) this.refresh();
+    if (this.discovery.isDenied && !this.members.some(({ answers }) => answers)) return;
+    const { id = '' } = this.leader;
+    const isInUse =
+      this.discovery.state.name !== 'searching' || this.environment.localRelay !== undefined;
+    if (this.health.isHealthy(id)) this.#pollNode(id, true);
+    else if (isInUse) this.refresh();
   };
 
-  #pollNode(id: string): void {
-    const place = this.#places.get(id);
-    if (this.#nodes.length === 0) this.refresh();
-    else if (place !== undefined && !this.closing.aborted) void this.#poll(place.address);
+  #pollNode(id: string, isRoutine: boolean): void {
+    const address = this.#addresses.of(id);
+    if (this.#addresses.nodes.length === 0) this.refresh();
+    else if (address !== undefined)
+      this.discovery.poll(address, isRoutine ? this.health.statusOf(id) : undefined);
   }
 
-  async #poll(address: string, retries = 0): Promise<void> {
-    if (this.#polls.has(address)) return;
-    this.#polls.add(address);
-    if (!this.#connections.has(address)) this.#firstPolls.add(address);
-    try {
-      const connection = this.#open(address);
-      const reply = this.#statusRequests.send(address, connection, this.identity(), this.closing);
-      this.#learn(address, await reply);
-      this.#failures.delete(address);
-    } catch (error) {
-      const isFirstReply = !this.#isInformed || retries > 0;
-      this.#noteFailure(address, asLogLogError(error), isFirstReply);
-    } finally {
-      this.#polls.delete(address);
-      this.#firstPolls.delete(address);
-      if (this.#unheard.delete(address)) retries = lateRetriesMax;
-      this.#reviewFirstReplies();
+  #learn(address: string, status: NodeStatus, isRestored: boolean): void {
+    const { nodeId, leader: change } = status;
+    if (isRestored) {
+      this.#addresses.distrustList();
+      this.#leaders.forget();
     }
-    // A second cluster that answers late still fails the calls from then on.
-    const isLate = this.#failures.get(address)?.code === 'DEADLINE' && !this.closing.aborted;
-    if (isLate && retries > 0 && this.#nodes.length > 0 && !this.#isListed(address))
-      void this.#poll(address, retries - 1);
-  }
-
-  #isListed(address: string): boolean {
-    return this.#nodes.some((node) => node.address === address);
-  }
-
-  #reviewFirstReplies(): void {
-    if (this.#isInformed || this.#nodes.length === 0) return;
-    const isListed = (seed: string): boolean => this.#isListed(seed);
-    const isCertain = this.#hasServingNode && [...this.#unheard].every(isListed);
-    if (!isCertain && this.#firstPolls.size > 0) return;
-    this.#isInformed = true;
-    const silent = this.#seeds.filter((seed) => this.#failures.has(seed) && !isListed(seed));
-    if (silent.length > 0 && this.#nodes.length < this.#seeds.length && !this.#broken) {
-      const fields = { addresses: silent, members: this.#nodes.map(({ id }) => id) };
-      this.#logger.warn(
-        fields,
-        'some addresses do not respond, and are not members of this cluster',
-      );
-    }
-    this.#changed();
-  }
-
-  #learn(address: string, status: NodeStatus): void {
-    const { min, max } = status.versions;
-    if (commonVersion(status.versions) === undefined) {
-      const message =
-        `node at ${address} supports protocol versions ${min} to ${max}, this client ` +
-        `${protocolVersions.min} to ${protocolVersions.max}; upgrade the older one`;
-      throw new LogLogError('PROTOCOL_VERSION', message);
-    }
-    if (this.#clusterId !== undefined && status.clusterId !== this.#clusterId) {
-      const message =
-        `node at ${address} belongs to cluster ${status.clusterId}, not ${this.#clusterId}; ` +
-        'check the addresses';
-      throw new LogLogError('WRONG_CLUSTER', message);
-    }
-    this.#clusterId = status.clusterId;
-    this.#learnLineage(address, status);
     this.noteMembers(status);
-    const place = this.#places.get(status.nodeId);
-    if (place === undefined || !place.proven) {
-      this.#places.set(status.nodeId, { address, proven: true });
-      this.#logger.info({ node: status.nodeId, address }, 'connected to a node');
-    }
-    const moved = `node ${status.nodeId} answers at its address`;
-    for (const [id, other] of this.#places) {
-      if (id === status.nodeId || other.address !== address) continue;
-      this.#lose(id, other, moved);
-      this.health.noteFailure(id, new LogLogError('WRONG_NODE', moved));
-    }
-    if (this.#hasLostCluster) [this.#broken, this.#hasLostCluster] = [undefined, false];
+    this.#addresses.prove(nodeId, address);
+    for (const id of this.#addresses.nodesAt(address))
+      if (id !== nodeId) this.#lose(id, wrongNode(nodeId));
     this.health.noteStatus(status);
-    this.#hasServingNode ||= status.admitted && status.leader.leader !== undefined;
-    this.#dropConnections();
-    this.#learnLeader(status);
+    if (change.leader !== undefined) this.#learnAddress(change.leader);
+    this.#leaders.noteStatus(status, this.health.statusOf(this.leader.id ?? ''));
     this.onStatus(status);
-    this.#changed();
   }
 
-  /** A node that was cut off during its campaign has a later term than the leader, and must not hide it. */
-  #learnLeader({ role, leader: change }: NodeStatus): void {
-    const { id } = this.#leader;
-    if (id === undefined && role === 'leader') this.#leader = { term: 0 };
-    const isLeading = id !== undefined && this.health.statusOf(id)?.role === 'leader';
-    if (change.leader !== undefined || !isLeading) this.noteLeader(change);
+  #lose(id: string, error: LogLogError): void {
+    this.#addresses.disprove(id, error.message);
+    this.health.noteFailure(id, error);
   }
 
-  /** Terms and offsets go back in a restored cluster, so they cannot be compared across lineages. */
-  #learnLineage(address: string, { lineage, leader }: NodeStatus): void {
-    if (lineagesDiffer(this.#lineage, lineage)) {
-      // A node left over from the abandoned cluster has no leader, and must not displace the new one.
-      if (leader.leader === undefined) {
-        const message = `node at ${address} has no leader and belongs to lineage ${lineage}, not ${this.#lineage}`;
-        throw new LogLogError('UNAVAILABLE', message);
-      }
-      // The first requests are concurrent, so both lineages have a leader now.
-      if (this.#hasServingNode && this.#unheard.has(address)) {
-        const message =
-          `node at ${address} serves lineage ${lineage} of the cluster, and another address serves lineage ` +
-          `${this.#lineage}; stop the nodes that were left out of the restore or recovery`;
-        throw new LogLogError('WRONG_CLUSTER', message);
-      }
-      this.#nodesOffset = 0;
-      this.#leader = { term: 0 };
-    }
-    this.#lineage = lineage ?? this.#lineage;
-  }
-
-  #noteFailure(address: string, error: LogLogError, isFirstReply: boolean): void {
-    this.#failures.set(address, error);
-    for (const [id, place] of this.#places) {
-      if (place.address !== address) continue;
-      this.#lose(id, place, error.message);
-      this.health.noteFailure(id, error);
-    }
-    this.onPollFailure(address, error, isFirstReply);
-  }
-
-  #lose(node: string, place: KnownAddress, reason: string): void {
-    if (!place.proven) return;
-    place.proven = false;
-    this.#logger.warn(
-      withKind('routine', { node, address: place.address, reason }),
-      'lost the connection to a node',
-    );
-  }
-
-  /** An address at which the node itself has answered takes precedence over those that others report. */
-  #learnPlace(id: string, advertised: string | undefined): void {
+  #learnAddress({ id, address: advertised }: Pick<Member, 'id' | 'address'>): void {
     const address = this.addressOf(id, advertised);
     if (address === undefined) return;
-    const place = this.#places.get(id);
-    if (place?.proven === true || place?.address === address) return;
-    this.#places.set(id, { address, proven: false });
+    const isNew = this.#addresses.of(id) === undefined;
+    this.#addresses.suggest(id, address);
     // Reads go to nodes that have answered: give a new one a chance to.
-    if (place === undefined) this.refresh();
-  }
-
-  #open(address: string): Connection {
-    let connection = this.#connections.get(address);
-    if (connection === undefined) {
-      connection = this.environment.transport.open(address);
-      this.#connections.set(address, connection);
-    }
-    return connection;
-  }
-
-  #dropConnections(): void {
-    const wanted = new Set(this.#seeds);
-    for (const place of this.#places.values()) wanted.add(place.address);
-    for (const [address, connection] of this.#connections) {
-      if (wanted.has(address)) continue;
-      connection.close();
-      this.#connections.delete(address);
-      this.#failures.delete(address);
-    }
+    if (isNew) this.refresh();
   }
 
   #changed(): void {
@@ -565,7 +359,7 @@ export class ClusterView {
   ): Promise<void> {
     const woken = deferred<void>();
     const unsubscribe = this.onChange(() => {
-      if (this.#broken !== undefined) woken.reject(this.#broken);
+      if (this.broken !== undefined) woken.reject(this.broken);
       else if (condition()) woken.resolve();
     });
     const timer = this.environment.clock.after(delayMs, () => woken.resolve());
@@ -578,10 +372,6 @@ export class ClusterView {
   }
 }
 
-function isDenial({ code }: LogLogError): boolean {
-  return code === 'UNAUTHENTICATED' || code === 'PERMISSION_DENIED';
-}
-
-function isForeign({ code }: LogLogError): boolean {
-  return code === 'WRONG_CLUSTER' || code === 'PROTOCOL_VERSION';
+function wrongNode(id: string): LogLogError {
+  return new LogLogError('WRONG_NODE', `node ${id} answers at its address`);
 }

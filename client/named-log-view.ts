@@ -8,12 +8,7 @@ import type { NodeStatus } from '../proto/service.js';
 import { closedError, Scope, sleep, untilAborted } from '../common/call-scope.js';
 import { deletedLog, listLogs, unknownLog } from './catalogue.js';
 import { ClusterView } from './cluster-view.js';
-
-/** The timeout of one catalogue request. Without a quorum of the default log, a lookup takes this long. */
-const lookupTimeoutMs = 2000;
-
-/** The minimum interval between two lookups of the replicas. */
-const relocateIntervalMs = 250;
+import { attemptMs, checkMs, inTicks } from './timing.js';
 
 export class NamedLogView extends ClusterView {
   readonly #root: ClusterView;
@@ -54,7 +49,7 @@ export class NamedLogView extends ClusterView {
     if (log === undefined || areReplicas(asked)) return false;
     this.#follow(log);
     const isCurrent = (): boolean => areReplicas(this.members);
-    if (!isCurrent()) await this.until(isCurrent, lookupTimeoutMs, signal);
+    if (!isCurrent()) await this.until(isCurrent, attemptMs, signal);
     return true;
   }
 
@@ -94,11 +89,11 @@ export class NamedLogView extends ClusterView {
   protected override onPollFailure(_address: string, error: LogLogError): void {
     this.noteError(error);
     if (error.retry !== 'no' || this.isMisrouted(error)) void this.#locate();
-    else if (this.members.length === 0) this.interrupt(error);
+    else if (this.members.length === 0) this.discovery.interrupt(error);
   }
 
   #end(error: LogLogError): void {
-    this.break(error);
+    this.discovery.break(error);
     this.close(error);
   }
 
@@ -110,7 +105,7 @@ export class NamedLogView extends ClusterView {
       else await this.#relocate();
     } catch (error) {
       // The log may be created, or the permission granted, before the next call.
-      if (this.clusterId === undefined) this.interrupt(asLogLogError(error));
+      if (this.clusterId === undefined) this.discovery.interrupt(asLogLogError(error));
     } finally {
       this.#isLocating = false;
     }
@@ -136,7 +131,7 @@ export class NamedLogView extends ClusterView {
         this.clusterId,
         this.#root.members.flatMap(({ address }) => address ?? []),
       );
-    await sleep(this.environment.clock, relocateIntervalMs, this.closing);
+    await sleep(this.environment.clock, checkMs, this.closing);
   }
 
   #follow(log: LogInfo | undefined): void {
@@ -147,10 +142,10 @@ export class NamedLogView extends ClusterView {
     );
   }
 
-  /** Undefined after a timeout. */
+  /** Undefined after a timeout, as without a quorum of the default log. */
   async #list(type: 'leader' | 'any'): Promise<readonly LogInfo[] | undefined> {
     if (this.#root.closing.aborted) throw closedError();
-    const limits = { timeoutMs: lookupTimeoutMs };
+    const limits = inTicks(attemptMs);
     const scope = new Scope(this.environment.clock, 'listing the logs', limits, this.closing);
     try {
       return (await listLogs(this.#root, { type }, scope.signal)).logs;

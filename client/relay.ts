@@ -1,6 +1,5 @@
 /** Sends a relayed call to one node, once. The caller chooses the node and decides whether to retry. */
 import { asLogLogError, LogLogError, withOutcome } from '../proto/errors.js';
-import { wasNeverSent } from '../proto/grpc.js';
 import type { RelayReply, RelayRight } from '../proto/relay.js';
 import { checkRelayed } from '../proto/relay.js';
 import type { Scope } from '../common/call-scope.js';
@@ -50,7 +49,7 @@ export async function relay(
     if (failure.code === 'UNAVAILABLE' || failure.code === 'DEADLINE' || isMisrouted)
       root.refresh();
     if (isMisrouted) throw new LogLogError('UNAVAILABLE', failure.message);
-    throw wasNeverSent(failure) ? withOutcome(failure, 'none') : failure;
+    throw failure;
   } finally {
     watch?.cancel();
   }

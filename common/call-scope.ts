@@ -25,6 +25,8 @@ export const callOptionTypes: OptionTypes<CallOptions> = {
 export interface Limits {
   readonly timeoutMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
+  /** The shortest step of the timeout, for one that a single pause of the process would otherwise use up. */
+  readonly stepMsMin?: number | undefined;
 }
 
 /** Runs a call of the client within its limits. */
@@ -39,7 +41,7 @@ export const timeoutMsMax = 2 ** 31 - 1;
 
 /** A timeout is divided into this many steps, unless they would be shorter than `stepMsMin`. */
 const stepsMax = 10;
-const stepMsMin = 2000;
+const stepMsMinDefault = 2000;
 
 /**
  * The lifetime of one call. Its signal is aborted with a LogLogError, which waiting code can throw as it is.
@@ -54,21 +56,27 @@ export class Scope {
 
   /** `what` begins the error messages; `parent` is the signal of another scope. */
   constructor(clock: Pick<Clock, 'after'>, what: string, limits: Limits, parent?: AbortSignal) {
-    const { signal, timeoutMs } = limits;
+    const { signal, timeoutMs, stepMsMin = stepMsMinDefault } = limits;
     if (timeoutMs !== undefined) checkTimeout(timeoutMs);
     if (parent !== undefined) this.endWith(parent);
     if (signal !== undefined) {
       this.#follow(signal, () => abortedBy(signal, what));
     }
     if (timeoutMs !== undefined && this.#reason === undefined)
-      this.#count(clock, what, timeoutMs, timeoutMs);
+      this.#count(clock, what, timeoutMs, stepMsMin, timeoutMs);
   }
 
   /** A timeout is counted in steps, so that a pause of the process, however long, uses up only one of them. */
-  #count(clock: Pick<Clock, 'after'>, what: string, timeoutMs: number, leftMs: number): void {
+  #count(
+    clock: Pick<Clock, 'after'>,
+    what: string,
+    timeoutMs: number,
+    stepMsMin: number,
+    leftMs: number,
+  ): void {
     const stepMs = Math.min(leftMs, Math.max(stepMsMin, Math.ceil(timeoutMs / stepsMax)));
     this.#timer = clock.after(stepMs, () => {
-      if (leftMs > stepMs) this.#count(clock, what, timeoutMs, leftMs - stepMs);
+      if (leftMs > stepMs) this.#count(clock, what, timeoutMs, stepMsMin, leftMs - stepMs);
       else this.abort(new LogLogError('DEADLINE', `${what} timed out after ${timeoutMs} ms`));
     });
   }

@@ -65,9 +65,10 @@ export function errorFromGrpc(error: unknown, outcome: Outcome): LogLogError {
   return detailOf(error.metadata) ?? transportError(error, outcome);
 }
 
-/** Whether the call failed because grpc-js had no connection to send it on. */
-export function wasNeverSent({ cause }: LogLogError): boolean {
-  return isServiceError(cause) && cause.details.startsWith('No connection established');
+/** The error of a call that had no connection to be sent on. */
+export function unreachable(reason: string, cause?: unknown): LogLogError {
+  const message = `node cannot be reached: ${reason}`;
+  return new LogLogError('UNAVAILABLE', message, { outcome: 'none', cause });
 }
 
 interface ServiceErrorLike {
@@ -119,25 +120,24 @@ const transportCodes = new Map<number, readonly [ErrorCode, string]>([
 ]);
 
 function transportError(error: ServiceErrorLike, outcome: Outcome): LogLogError {
+  const proxyReply = proxyReplyIn(error);
   // grpc-js reports a terminated HTTP/2 session as INTERNAL, but a new connection will work.
-  const isReset = error.details.startsWith('Received RST_STREAM');
+  const isReset = /^(Received RST_STREAM|Write error)/.test(error.details);
   const [code, meaning] =
-    transportCodes.get(isReset ? grpcStatus.UNAVAILABLE : error.code) ??
+    transportCodes.get(isReset || proxyReply ? grpcStatus.UNAVAILABLE : error.code) ??
     (['INTERNAL', 'call failed'] as const);
-  // @grpc/grpc-js wraps the reason in "No connection established. Last error: Error: …", and appends
-  // a note of its resolver, which is mostly empty.
-  const details = error.details
-    .replace(/^No connection established\. Last error: (?:Error: )?/, '')
-    .replace(/\.? Resolution note: $/, '')
-    .replace(
-      /^undefined\b/,
-      'the HTTP proxy failed; check grpc_proxy, https_proxy, http_proxy and no_proxy',
-    )
-    .replace(
-      /^Failed to connect \(.*\)$/,
-      'it closed the connection; it may require TLS, or may have rejected the client certificate',
-    );
-  return new LogLogError(code, `${meaning}: ${details}`, { outcome, cause: error });
+  const message = `${meaning}: ${proxyReply ?? error.details}`;
+  return new LogLogError(code, message, { outcome, cause: error });
+}
+
+/** Describes a reply that no node gives, and that therefore says nothing about the node's version or the request. */
+function proxyReplyIn({ code, details }: ServiceErrorLike): string | undefined {
+  const [, status] = /^Received HTTP status code (\d+)/.exec(details) ?? [];
+  if (status !== undefined) return `a proxy or another server answered with HTTP status ${status}`;
+  // Some proxies translate their own 404 into a gRPC status. A node names the method that it lacks.
+  return code === grpcStatus.UNIMPLEMENTED && details === ''
+    ? 'a proxy has no route to it'
+    : undefined;
 }
 
 /** grpc-js percent-encodes the message, which throws on half a surrogate pair: replace it. */

@@ -1,10 +1,9 @@
 /**
- * Messages that end with many bytes, for gRPC. @grpc/grpc-js copies every message into a frame of its
+ * Messages that end with many bytes, for gRPC. Both sides copy every message into a frame of its
  * own, so a real Buffer would cost an upload or a page a second copy: 5 to 9 % more processor time, and
  * no measurement could show that throughput with 1 MiB and 64 of 16 KiB loses less than 10 %.
  *
- * grpc-js uses only the length of a message and its method `copy`. If a new version needs more, every
- * test of uploads and pages fails.
+ * Framing uses only the length of a message and its method `copy`.
  */
 
 /** The encoded fields, and the bytes of the last field. */

@@ -17,7 +17,9 @@ export interface LinkEnds {
   readonly client: string;
   readonly address: string;
   readonly clientClock: ProcessClock;
-  /** Bytes moved in either direction by all links of the connection. */
+  /** Shared by all links of a session. */
+  readonly socket: { isForgotten: boolean };
+  /** Bytes moved in either direction by all links of the session. */
   readonly transferred: { bytes: number };
 }
 
@@ -89,7 +91,7 @@ export class ClientLink {
     const arrivalMs = Math.max(this.#lastMs[direction], nowMs + this.#faults.delayMs());
     this.#lastMs[direction] = arrivalMs;
     this.#clock.after(arrivalMs - nowMs, () => {
-      if (!this.#open.has(this)) return;
+      if (!this.#open.has(this) || this.ends.socket.isForgotten) return;
       if (this.#isDeaf[direction] || !this.#faults.passes(direction)) return this.#lose(direction);
       // A client sees an upload only while it is slow, through confirmations that a paused server does not send.
       const isSlow = this.#faults.bandwidth() !== undefined && this.serverClock !== null;

@@ -2,7 +2,7 @@
  * Links from clients to nodes in memory: calls and streams take time, keep their order as TCP does,
  * and break when the link is cut or one end is gone.
  */
-import { RelayCalls } from '../client/transport/relay-calls.js';
+import { NodeConnection } from '../client/connection/node-connection.js';
 import type { StreamHandlers } from '../client/transport/remote-service.js';
 import type { Transport } from '../client/transport/transport.js';
 import type { Clock, RandomSource } from '../common/clock.js';
@@ -16,9 +16,12 @@ import type {
   UploadHandlers,
   UploadStream,
 } from '../proto/service.js';
+import { statusDigest } from '../proto/status-digest.js';
 import { Bandwidth } from './bandwidth.js';
 import type { Direction, LinkEnds, LinkFaults } from './client-link.js';
 import { ClientLink } from './client-link.js';
+import type { SessionLinks } from './client-session.js';
+import { ClientSockets } from './client-sockets.js';
 import type { Delay } from './delays.js';
 import type { ProcessClock } from './process-clock.js';
 import { RelayLink } from './relay-link.js';
@@ -26,6 +29,8 @@ import type { TraceHash } from './trace-hash.js';
 
 /** Messages of a stream that the link takes before it asks the client to wait. */
 const messagesMax = 16;
+
+const neverAborted = new AbortController().signal;
 
 /** A process that serves clients. */
 export interface Server {
@@ -45,6 +50,10 @@ export class ClientNetwork {
   delayMsMax = 1;
   /** Told of what happens here, if there is one. */
   trace: TraceHash | null = null;
+  readonly sockets: ClientSockets = new ClientSockets(
+    (address) => this.#redirects.has(address) || this.#serverAt(address) !== undefined,
+    (ends) => this.#linksOf(ends),
+  );
   readonly #clock: Clock;
   readonly #random: RandomSource;
   readonly #serverAt: (address: string) => Server | undefined;
@@ -73,21 +82,9 @@ export class ClientNetwork {
   transport(client: string, clientClock: ProcessClock): Transport {
     return {
       open: (address) => {
-        const transferred = { bytes: 0 };
-        const ends = { client, address, clientClock, transferred };
-        const service = this.#service(ends);
-        const relays = new RelayCalls(
-          {
-            unary: (request, signal) => service.relay(request, signal),
-            open: (handlers) => this.#relayStream(ends, handlers),
-          },
-          clientClock,
-        );
-        return {
-          service: { ...service, relay: (request, signal) => relays.call(request, signal) },
-          transferredBytes: () => transferred.bytes,
-          close: () => relays.close(),
-        };
+        const dialler = this.sockets.dialler(client, clientClock, address);
+        const timers = { clock: clientClock, backgroundTimers: clientClock };
+        return new NodeConnection(address, { dialler, ...timers });
       },
     };
   }
@@ -140,6 +137,7 @@ export class ClientNetwork {
 
   /** All links work again, and none worse than another. */
   heal(): void {
+    this.sockets.heal();
     this.#cut.clear();
     this.#delays.clear();
     this.#slow.clear();
@@ -156,12 +154,14 @@ export class ClientNetwork {
 
   /** The process that answered there has ended. */
   leave(address: string): void {
-    this.#break((ends) => ends.address === address);
+    this.#break((ends) => ends.address === address && !ends.socket.isForgotten);
+    this.sockets.reset((ends) => ends.address === address);
   }
 
   /** The client's process has ended. */
   leaveClient(client: string): void {
     this.#break((ends) => ends.client === client);
+    this.sockets.reset((ends) => ends.client === client);
   }
 
   #break(isAffected: (ends: LinkEnds) => boolean): void {
@@ -218,6 +218,19 @@ export class ClientNetwork {
     return afterMessages > 0 ? null : lastMessage;
   }
 
+  #linksOf(ends: LinkEnds): SessionLinks {
+    const uncounted = { ...ends, transferred: { bytes: 0 } };
+    return {
+      service: this.#service(ends),
+      relayStream: (handlers) => this.#relayStream(ends, handlers),
+      ping: () =>
+        this.#ask(uncounted, undefined, neverAborted, (service) =>
+          service.status({}, neverAborted).then(statusDigest, () => 0),
+        ),
+      breakAll: () => this.#break(({ socket }) => socket === ends.socket),
+    };
+  }
+
   #service(ends: LinkEnds): NodeApi {
     return {
       ...forwardUnary((name, request, signal) =>
@@ -252,7 +265,8 @@ export class ClientNetwork {
         reject(new LogLogError('CANCELLED', 'the call was cancelled', { outcome: 'unknown' }));
       };
       // A cancelled call stops using bandwidth.
-      if (this.#bandwidths.has(ends.client)) signal.addEventListener('abort', cancel);
+      if (this.#bandwidths.has(ends.client) && signal !== neverAborted)
+        signal.addEventListener('abort', cancel);
       const settle = (run: () => void, reply?: T) =>
         link.send(
           'reply',

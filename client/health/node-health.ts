@@ -1,5 +1,5 @@
 /**
- * The client's one judgement of the nodes of a log. Writers, readers and the router all ask it.
+ * The client's one judgement of the nodes of a log. Every call that has a choice of nodes asks it.
  *
  * A node is judged by its last status request. It is unreachable if that failed, impaired if the node said so
  * (server/replica/self-check.ts), and otherwise healthy. A node is avoided only while another is known to be better, so
@@ -11,36 +11,21 @@ import type { Clock, Timer } from '../../common/clock.js';
 import { Metronome } from '../../common/metronome.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { NodeStatus } from '../../proto/service.js';
-import { checkMs } from './status-requests.js';
+import { checkMs, slowCheckMs } from '../timing.js';
+import { LargeUploads } from './large-uploads.js';
 import type { TransferSource } from './transfers.js';
 import { framingBytes, smallCallBytes, Transfers } from './transfers.js';
 
-/** The interval of status requests to an avoided node, and for calls that wait for new data. */
-const slowProbeMs = 1000;
-
 /** Four of the largest messages. On an uncongested link, more traffic than this since a call began is not its own. */
 const ownTrafficBytesMax = 64 * 2 ** 20;
-
-/** The progress of an upload is not always visible, so a large one is allowed the time that it takes at this rate. */
-const uploadBytesPerMsMin = 16;
-const largeUploadBytes = 64 * 1024;
-
-/** An upload that has run this long waits as long for its node to recover, which an election normally allows. */
-const uploadGraceMs = 3000;
-
-/** How long an abandoned upload is remembered. */
-const abandonedUploadMs = 60_000;
-
-/** The most that one check adds to a call's silence, so that a pause of this process does not use up its timeout. */
-const pauseMsMax = 2000;
 
 export interface HealthSource extends TransferSource {
   readonly clock: Clock;
   /** The id of the node that runs in this process. */
   readonly localNode: string | undefined;
   members(): readonly { readonly id: string }[];
-  /** Requests the node's status, unless a request is in flight. */
-  poll(id: string): void;
+  /** Requests the node's status, unless a request is in flight. A routine check may only confirm the last status. */
+  poll(id: string, isRoutine: boolean): void;
 }
 
 export interface WatchedCall {
@@ -74,7 +59,7 @@ export class NodeHealth {
   readonly #observations = new Map<string, Observation>();
   /** Called after an observation that may make a node avoided. */
   readonly #reviews = new Set<() => void>();
-  #abandonedUploadMs = -Infinity;
+  readonly #uploads = new LargeUploads();
 
   constructor(source: HealthSource, root?: NodeHealth) {
     this.#source = source;
@@ -98,7 +83,7 @@ export class NodeHealth {
   avoids(id: string): boolean {
     const own = this.#observations.get(id);
     if (own?.problem === undefined) return false;
-    this.#probeAll(slowProbeMs);
+    this.#probeAll(slowCheckMs);
     return this.#source.members().some((member) => {
       const other = this.#observations.get(member.id);
       // An older reply may be from the leader whose loss is this node's only problem.
@@ -131,7 +116,7 @@ export class NodeHealth {
   isOnlyNode(id: string): boolean {
     const source = this.#root.#source;
     // A client that has only relayed calls to its own node does not know the members yet.
-    if (source.members().length === 0) source.poll(id);
+    if (source.members().length === 0) source.poll(id, false);
     return id === source.localNode && source.members().length === 1;
   }
 
@@ -150,12 +135,9 @@ export class NodeHealth {
   watch(id: string, call: WatchedCall, fail: (error: LogLogError) => void): Timer {
     const { clock } = this.#source;
     const startMs = clock.monotonicMs();
-    const probeMs = call.isWaiting === true ? slowProbeMs : checkMs;
+    const probeMs = call.isWaiting === true ? slowCheckMs : checkMs;
     const { uploadBytes = 0, timeoutMs = Infinity } = call;
-    const uploadMs = uploadBytes < largeUploadBytes ? 0 : uploadBytes / uploadBytesPerMsMin;
-    // If a second node also falls silent during an upload, the cause is probably the link.
-    const toleratesSilence =
-      uploadMs > 0 && startMs - this.#abandonedUploadMs < abandonedUploadMs && this.isHealthy(id);
+    const upload = this.#uploads.begin(uploadBytes, startMs, () => this.isHealthy(id));
     let [checkedMs, silentMs] = [startMs, 0];
     let startBytes: number | undefined;
     const cancel = (): void => {
@@ -167,23 +149,20 @@ export class NodeHealth {
       const seen = this.#observations.get(id);
       // The caller chose the node in spite of any earlier observation.
       if (seen === undefined || seen.atMs <= startMs) return;
-      if (toleratesSilence && seen.status === undefined) return;
-      const isCostly = uploadMs > 0 && seen.sinceMs - startMs >= uploadGraceMs;
-      if (isCostly && seen.status !== undefined && seen.atMs - seen.sinceMs < uploadGraceMs) return;
-      if (!this.avoids(id) || call.canMove?.() !== true) return;
-      if (uploadMs > 0 && seen.status === undefined) this.#abandonedUploadMs = seen.atMs;
+      if (upload?.tolerates(seen) || !this.avoids(id) || call.canMove?.() !== true) return;
+      upload?.noteAbandoned(seen);
       cancel();
       fail(new LogLogError('UNAVAILABLE', `node ${id} ${seen.problem}`));
     };
     const checks = this.#checks.subscribe(() => {
       const nowMs = clock.monotonicMs();
-      silentMs += Math.min(nowMs - checkedMs, pauseMsMax);
+      silentMs += Math.min(nowMs - checkedMs, checkMs);
       const { bytes, transferMs } = this.#transfers.sample(id, nowMs);
       const mayBeOwn =
         bytes - (startBytes ??= bytes) < ownTrafficBytesMax || this.#source.isCongested();
       if (mayBeOwn && transferMs > checkedMs) silentMs = 0;
       checkedMs = nowMs;
-      if (silentMs >= timeoutMs + uploadMs) {
+      if (silentMs >= timeoutMs + (upload?.durationMs ?? 0)) {
         cancel();
         fail(new LogLogError('DEADLINE', `${call.what} timed out after ${timeoutMs} ms`));
       } else if (call.canMove !== undefined && (call.isWaiting || nowMs - startMs >= checkMs / 2)) {
@@ -210,22 +189,22 @@ export class NodeHealth {
   #probe(id: string, intervalMs: number): void {
     const root = this.#root;
     // With one node, a status request only shows whether the link is congested.
-    if (!this.hasPeers && (intervalMs === slowProbeMs || id === this.#source.localNode)) return;
+    if (!this.hasPeers && (intervalMs === slowCheckMs || id === this.#source.localNode)) return;
     if (this.#observations.get(id)?.problem !== undefined) return this.#probeAll(intervalMs);
     // One request per node serves the waiting calls of all named logs.
-    if (root !== this && intervalMs === slowProbeMs && root.#vouchesFor(id)) return;
-    if (this.#isDue(id, intervalMs)) this.#source.poll(id);
+    if (root !== this && intervalMs === slowCheckMs && root.#vouchesFor(id)) return;
+    if (this.#isDue(id, intervalMs)) this.#source.poll(id, intervalMs === slowCheckMs);
   }
 
   #probeAll(intervalMs: number): void {
     for (const { id } of this.#source.members())
-      if (this.#isDue(id, intervalMs)) this.#source.poll(id);
+      if (this.#isDue(id, intervalMs)) this.#source.poll(id, intervalMs === slowCheckMs);
   }
 
   /** Whether the node has recently reported that none of its replicas is impaired. */
   #vouchesFor(id: string): boolean {
-    if (this.#isDue(id, slowProbeMs)) this.#source.poll(id);
-    if (!this.isHealthy(id) || this.#isDue(id, slowProbeMs + checkMs)) return false;
+    if (this.#isDue(id, slowCheckMs)) this.#source.poll(id, true);
+    if (!this.isHealthy(id) || this.#isDue(id, slowCheckMs + checkMs)) return false;
     return this.statusOf(id)?.impairedReplicas === undefined;
   }
 

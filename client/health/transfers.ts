@@ -2,14 +2,11 @@
  * Detects that a large message from or to a node is advancing. A connection counts only its total traffic, so this
  * subtracts the messages that were completed meanwhile. Otherwise any busy reader would suspend all timeouts.
  */
-import { checkMs } from './status-requests.js';
+import { attemptMs, checkMs } from '../timing.js';
 
 /** The allowance for the framing of a stream's message, and for a whole unary call with small messages. */
 export const framingBytes = 128;
 export const smallCallBytes = 1024;
-
-/** An older sample is too old for a comparison. */
-const sampleAgeMsMax = 2000;
 
 export interface TransferSource {
   transferredBytes(id: string): number;
@@ -42,7 +39,7 @@ export class Transfers {
     const last = this.#samples.get(id);
     if (last !== undefined && nowMs - last.atMs < checkMs / 2) return last;
     const bytes = this.#source.transferredBytes(id);
-    const isRecent = last !== undefined && nowMs - last.atMs <= sampleAgeMsMax;
+    const isRecent = last !== undefined && nowMs - last.atMs <= attemptMs;
     const hasAdvanced =
       isRecent && bytes - last.bytes > (this.#source.isCongested() ? 0 : last.completedBytes);
     const transferMs = hasAdvanced ? nowMs : (last?.transferMs ?? -Infinity);

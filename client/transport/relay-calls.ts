@@ -6,12 +6,7 @@ import type { Clock } from '../../common/clock.js';
 import type { RelayReply, RelayRequest } from '../../proto/relay.js';
 import type { RelayCarrier } from './relay-stream.js';
 import { RelayStream } from './relay-stream.js';
-
-/** Limits the cost of a token that changes with every call, and of a node that keeps closing the stream. */
-const reopenMs = 1000;
-
-/** The delay after a stream that was never served, as by releases before 0.11.0. */
-const unservedReopenMs = 10_000;
+import { slowAttemptMs, slowCheckMs } from '../timing.js';
 
 export class RelayCalls {
   readonly #carrier: RelayCarrier;
@@ -45,9 +40,10 @@ export class RelayCalls {
     const reply = await this.#carrier.unary(request, signal, token);
     if (this.#isClosed || this.#stream?.isRetired === false) return reply;
     const nowMs = this.#clock.monotonicMs();
-    if (nowMs - this.#openedMs >= (this.#stream?.wasServed ? reopenMs : unservedReopenMs)) {
+    // The pause limits the cost of a token that changes with every call, and of nodes before 0.11.0, which serve no stream.
+    if (nowMs - this.#openedMs >= (this.#stream?.wasServed ? slowCheckMs : slowAttemptMs)) {
       this.#openedMs = nowMs;
-      this.#stream = new RelayStream(this.#carrier, token);
+      this.#stream = new RelayStream(this.#carrier, token, this.#clock);
     }
     return reply;
   }

@@ -2,7 +2,7 @@
  * The client's side of one `RelayStream` (server/api/relay-stream-call.ts). It is `opening` until the node's first message,
  * then `open`, `draining` while it only awaits replies, and finally `closed`.
  *
- * grpc-js writes one message of a stream per turn of the event loop. So calls that arrive during a write share the next
+ * Node.js writes one message of a stream per turn of the event loop. So calls that arrive during a write share the next
  * message, and those that do not fit into it are declined. So are all of them in a busy process, where another turn could
  * cost a lease.
  */
@@ -17,6 +17,7 @@ import { relayBytesMax } from '../../proto/relay.js';
 import type { RelayStreamReply, RelayStreamRequest } from '../../proto/relay-stream.js';
 import { relayMessageBytesMax, streamedCallsMax } from '../../proto/relay-stream.js';
 import type { MessageStream, StreamHandlers } from './remote-service.js';
+import type { Clock } from '../../common/clock.js';
 
 /** Upper bounds of the encoded tags, lengths and numbers. */
 const callFramingBytes = 32;
@@ -25,15 +26,15 @@ const idBytes = 10;
 
 const cancellationsPerMessageMax = Math.floor(relayMessageBytesMax / idBytes);
 
+/** The event loop counts as busy unless a write has begun and ended within this time. */
+const quickTurnMsMax = 50;
+
 export type RelayMessages = Pick<
   MessageStream<RelayStreamRequest, RelayStreamReply>,
   'onMessage' | 'write' | 'close'
-> & {
-  /** Whether the next turn of the event loop may be far off. */
-  mayBeSlow?(): boolean;
-};
+>;
 
-export type CallEnding = 'answered' | 'aborted' | 'lost';
+export type CallEnding = 'answered' | 'lost';
 
 /** A connection, over gRPC or in the simulator. */
 export interface RelayCarrier {
@@ -60,6 +61,7 @@ export class RelayStream {
   readonly token: string | undefined;
   wasServed = false;
   readonly #carrier: RelayCarrier;
+  readonly #clock: Pick<Clock, 'monotonicMs'>;
   readonly #messages: RelayMessages;
   readonly #calls = new Map<number, PendingCall>();
   #state: 'opening' | 'open' | 'draining' | 'closed' = 'opening';
@@ -69,8 +71,12 @@ export class RelayStream {
   #unsentBytes = 0;
   readonly #unsentCancellations: number[] = [];
   #isWriting = false;
+  #writeStartMs = -Infinity;
+  /** When the last completed write began. */
+  #sentStartMs = -Infinity;
 
-  constructor(carrier: RelayCarrier, token: string | undefined) {
+  constructor(carrier: RelayCarrier, token: string | undefined, clock: Pick<Clock, 'monotonicMs'>) {
+    this.#clock = clock;
     this.token = token;
     this.#carrier = carrier;
     this.#messages = carrier.open({ onClose: (error) => this.#onClose(error) }, token);
@@ -85,7 +91,8 @@ export class RelayStream {
   offer(request: RelayRequest, signal: AbortSignal): Promise<RelayReply> | undefined {
     if (this.#state !== 'open' || this.#calls.size >= streamedCallsMax || signal.aborted)
       return undefined;
-    if (this.#isWriting && this.#messages.mayBeSlow?.() === true) return undefined;
+    if (this.#isWriting && this.#clock.monotonicMs() - this.#sentStartMs > quickTurnMsMax)
+      return undefined;
     const trace = currentTrace();
     const unsentBytes = this.#unsentBytes + encodedBytes(request, trace);
     if (unsentBytes > relayMessageBytesMax) return undefined;
@@ -118,7 +125,10 @@ export class RelayStream {
   readonly #writeNext = (): void => {
     const message = this.#state === 'closed' ? undefined : this.#takeUnsent();
     this.#isWriting = message !== undefined;
-    if (message !== undefined) this.#messages.write(message, this.#writeNext);
+    this.#sentStartMs = this.#writeStartMs;
+    if (message === undefined) return;
+    this.#writeStartMs = this.#clock.monotonicMs();
+    this.#messages.write(message, this.#writeNext);
   };
 
   /** Cancellations go first, so that the node never counts more calls than the client. */
@@ -159,7 +169,7 @@ export class RelayStream {
   }
 
   #cancel(call: PendingCall, reason: LogLogError): void {
-    this.#remove(call, 'aborted');
+    this.#remove(call, 'lost');
     call.reject(reason);
     if (call.id <= this.#lastSentId) this.#unsentCancellations.push(call.id);
     if (!this.#isWriting) this.#writeNext();

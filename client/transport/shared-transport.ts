@@ -9,9 +9,11 @@ export function sharedTransport(transport: Transport): Transport {
       open.set(address, shared);
       shared.users += 1;
       const transferredBytes = shared.connection.transferredBytes?.bind(shared.connection);
+      const confirms = shared.connection.confirms?.bind(shared.connection);
       return {
         service: shared.connection.service,
         ...(transferredBytes !== undefined && { transferredBytes }),
+        ...(confirms !== undefined && { confirms }),
         close() {
           shared.users -= 1;
           if (shared.users > 0) return;

@@ -1,5 +1,6 @@
 /** How a client reaches a node. */
 import type { NodeApi } from '../../proto/methods.js';
+import type { NodeStatus } from '../../proto/service.js';
 
 /** Connects when it is first used, and again after every failure. */
 export interface Connection {
@@ -10,6 +11,11 @@ export interface Connection {
    * bytes are an estimate.
    */
   transferredBytes?(): number;
+  /**
+   * Whether the node answers, and would report the same leader, members and health as in this status of the default log.
+   * It costs the node much less than a status request. False means that a request is needed.
+   */
+  confirms?(status: NodeStatus, signal: AbortSignal): Promise<boolean>;
   close(): void;
 }
 

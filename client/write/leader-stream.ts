@@ -12,18 +12,11 @@ import type {
   WriteReply,
 } from '../../proto/service.js';
 import { protocolVersions } from '../../proto/service.js';
-import type { ClusterView, KnownLeader } from '../cluster-view.js';
-import { pollBackoffMsMax } from '../cluster-view.js';
 import { Backoff } from '../../common/call-scope.js';
-
-/**
- * If the leader does not reply for this long, ask the other nodes whether there is a new one. The renewal of a lease must
- * reach the successor of a frozen leader soon after its election.
- */
-const leaderSilenceMsMax = 250;
-
-/** A leader that replies may still have been replaced, so the nodes are also asked at every this many checks. */
-const checksPerRefresh = 8;
+import type { ClusterView } from '../cluster-view.js';
+import type { KnownLeader } from '../cluster/leader-tracker.js';
+import { checkMs } from '../timing.js';
+import { isCutByProxy } from '../transport/proxy-errors.js';
 
 export type Welcome = Extract<WriteReply, { type: 'welcome' }>;
 
@@ -52,13 +45,12 @@ export class LeaderStream {
   #isWritable = false;
   #timer: Timer | undefined;
   #hasReplied = false;
-  #checks = 0;
   #isClosed = false;
 
   constructor(cluster: ClusterView, handlers: LeaderStreamHandlers) {
     this.#cluster = cluster;
     this.#handlers = handlers;
-    this.#backoff = new Backoff(cluster.environment.random, pollBackoffMsMax);
+    this.#backoff = new Backoff(cluster.environment.random, checkMs);
     this.#stopFollowing = cluster.onChange(() => this.#onClusterChange());
   }
 
@@ -103,15 +95,14 @@ export class LeaderStream {
     if (this.#handlers.isNeeded()) this.need();
   }
 
-  /** While something waits: asks the nodes for the leader, often until there is a stream. */
+  /** While a reply is late, asks all nodes for the leader. Only a new leader is a reason to leave the stream. */
   #lookAgainLater(): void {
-    const delayMs = this.#isWelcome ? leaderSilenceMsMax : this.#backoff.next();
+    const delayMs = this.#isWelcome ? checkMs : this.#backoff.next();
     this.#hasReplied = false;
     this.#timer = this.#cluster.environment.clock.after(delayMs, () => {
       this.#timer = undefined;
       if (!this.#handlers.isNeeded()) return;
-      if (!this.#hasReplied || (this.#checks += 1) % checksPerRefresh === 0)
-        this.#cluster.refresh();
+      if (!this.#hasReplied) this.#cluster.refresh();
       this.need();
     });
   }
@@ -155,7 +146,8 @@ export class LeaderStream {
 
   #onClose(error: LogLogError | undefined): void {
     this.#drop();
-    if (this.nodeId !== undefined) this.#cluster.noteUnreachable(this.nodeId);
+    if (this.nodeId !== undefined && !isCutByProxy(error))
+      this.#cluster.noteUnreachable(this.nodeId);
     this.#cluster.refresh();
     this.#lookAgainLater();
     this.#handlers.onLost(error);

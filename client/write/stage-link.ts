@@ -11,12 +11,10 @@ import type {
 } from '../../proto/service.js';
 import { protocolVersions } from '../../proto/service.js';
 import type { ClusterView } from '../cluster-view.js';
+import { slowCheckMs } from '../timing.js';
 
 /** Bytes queued for a node that does not keep up. Beyond this the leader sends it the bodies. */
 export const stageQueueBytesMax = 4 * 2 ** 20;
-
-/** After a failure, no stream is opened for this long. */
-const pauseMs = 1000;
 
 /**
  * One producer's `Stage` stream to one node. It is opened by the first body that it could take, or when the
@@ -95,7 +93,7 @@ export class StageLink {
       onClose: () => {
         if (this.#stream !== stream) return;
         this.#drop();
-        this.#pausedUntilMs = clock.monotonicMs() + pauseMs;
+        this.#pausedUntilMs = clock.monotonicMs() + slowCheckMs;
         this.#cluster.noteUnreachable(this.nodeId);
       },
     });

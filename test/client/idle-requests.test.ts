@@ -19,7 +19,7 @@ t.test('an idle client sends no requests while its token is rejected', async (t)
       if (isExpired) throw new LogLogError('UNAUTHENTICATED', 'the token has expired');
       return connection.service.status(request, signal);
     };
-    return { ...connection, service: { ...connection.service, status } };
+    return { service: { ...connection.service, status }, close: () => connection.close() };
   };
   const client = createClient({
     transport: { open },

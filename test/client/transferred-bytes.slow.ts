@@ -1,9 +1,7 @@
 /** The count by which a client tells a slow connection from a silent one. */
-import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Test } from 'tap';
 import t from 'tap';
-import { ChannelSockets } from '../../client/transport/channel-sockets.js';
 import { grpcTransportAs } from '../../client/transport/grpc-transport.js';
 import { PortChannel } from '../../client/transport/port-channel.js';
 import { sharedTransport } from '../../client/transport/shared-transport.js';
@@ -17,7 +15,7 @@ import type { NodeFacts } from '../../embed/link/link.js';
 import { GrpcServer } from '../../server/api/grpc-server.js';
 import { until } from '../server/api/grpc-fixture.js';
 import { page, RecordingService } from '../server/api/recording-service.js';
-import { connectTo, loopback } from '../server/peers/peer-fixture.js';
+import { loopback } from '../server/peers/peer-fixture.js';
 import { TestAuthority } from '../support/certificates.js';
 import { atQuickSize } from '../support/sizes.js';
 import { SlowProxy } from '../support/slow-proxy.js';
@@ -103,15 +101,6 @@ t.test('an attached process sees the count of its owner', async (t) => {
   );
   attached.service.read(read, never()).catch(ignore);
   await t.resolves(until(() => (attached.transferredBytes?.() ?? 0) > 20_000));
-});
-
-t.test('a silent socket is closed', async (t) => {
-  const { proxy } = await connected(t, false);
-  proxy.bytesPerSecond = 0;
-  const socket = connectTo(proxy.address).resume();
-  new ChannelSockets(90).add(socket);
-  await once(socket, 'close');
-  t.notOk(socket.readableEnded, 'by the client');
 });
 
 t.test('transfers outlast the keepalive of both sides', { skip: atQuickSize }, async (t) => {

@@ -104,18 +104,18 @@ export const clientMutations: readonly Mutation[] = [
     '#locate',
   ]),
   changesNothing('later-lookout', 'looks for another leader a little later', [
-    'const leaderSilenceMsMax = 250;',
-    'const leaderSilenceMsMax = 275;',
-    'leaderSilenceMsMax',
+    'this.#isWelcome ? checkMs : this.#backoff.next()',
+    'this.#isWelcome ? 275 : this.#backoff.next()',
+    'LeaderStream',
   ]),
   breaks('one name is one cluster', 'fastest-cluster', 'chooses the cluster that answers first', [
     '[...this.#unheard].every(isListed)',
     'true',
-    'ClusterView',
+    'Discovery',
   ]),
   breaks('one name is one cluster', 'fastest-lineage', 'chooses between two serving lineages', [
-    'this.#hasServingNode && this.#unheard.has(address)',
+    'this.hasServingNode && isFirstReply',
     'false',
-    'ClusterView',
+    'ClusterIdentity',
   ]),
 ];

@@ -65,7 +65,7 @@ export const healthMutations: readonly Mutation[] = [
     avoids,
     'one-address-breaks-client',
     'fails permanently when one address leads to another cluster',
-    ['isFirstReply && this.#seeds.includes', 'this.#seeds.includes', 'ClusterView'],
+    ['isFirstReply && this.#seeds.includes', 'this.#seeds.includes', 'Discovery'],
   ),
   breaks(avoids, 'idle-client-uninformed', 'learns of new members only when it makes a call', [
     'this.environment.backgroundTimers?.after',

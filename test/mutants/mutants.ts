@@ -1,6 +1,7 @@
 /** All mutants, and which plain tests are about the code that each changes. */
 import { accessMutations } from './access-mutants.js';
 import { clientMutations } from './client-mutants.js';
+import { connectionMutations } from './connection-mutants.js';
 import { embeddingMutations } from './embedding-mutants.js';
 import { groupMutations } from './group-mutants.js';
 import { healthMutations } from './health-mutants.js';
@@ -371,6 +372,12 @@ export const areas: readonly Area[] = [
     mutations: hostMutations,
     isCore: false,
     tests: ['host/supervisor.test.js', 'host/outages.test.js'],
+  },
+  {
+    name: 'connections',
+    mutations: connectionMutations,
+    isCore: false,
+    tests: ['simulation/client/reconnect.slow.js', 'client/connection.test.js'],
   },
   {
     name: 'health',

@@ -129,6 +129,7 @@ export const rules = {
   'calls take effect in their order': 'on one key or stream, also if they are not awaited',
   'a call has one deadline': 'against which a pause of its own process does not count',
   'calls avoid an impaired node': 'while the caller reaches a quorum',
+  'a running client works like a new one': 'it replaces stalled, dead and misdirected connections',
   'progress is not silence': 'and a transfer that advances is not abandoned',
   'a replica is reopened after a failure':
     'of a built-in machine, and never while the last one is open',

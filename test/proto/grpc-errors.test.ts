@@ -63,10 +63,16 @@ t.test('without a readable detail, the gRPC status becomes the error', async (t)
     }
   }
   t.match(errorFromGrpc(new TypeError('odd'), 'none'), { code: 'INTERNAL', message: /odd/ });
-  const failure = serviceError({
-    code: grpcStatus.UNAVAILABLE,
-    details: 'No connection established. Last error: Error: refused. Resolution note: ',
-    metadata: new Metadata(),
-  });
-  t.equal(errorFromGrpc(failure, 'none').message, 'node cannot be reached: refused');
+});
+
+t.test("a proxy's own reply means that the node cannot be reached", async (t) => {
+  const replies = [
+    [grpcStatus.UNIMPLEMENTED, 'Received HTTP status code 404'],
+    [grpcStatus.UNKNOWN, 'Received HTTP status code 500'],
+    [grpcStatus.UNIMPLEMENTED, ''],
+  ] as const;
+  for (const [code, details] of replies) {
+    const failure = serviceError({ code, details, metadata: new Metadata() });
+    t.match(errorFromGrpc(failure, 'none'), { code: 'UNAVAILABLE', message: /a proxy/ });
+  }
 });

@@ -1,10 +1,8 @@
 /** The timeout of a call that downloads a page or a piece of a base, which can take minutes on a slow link. */
+import { bytesPerMsMin } from '../../../client/timing.js';
 import type { Connection } from '../../../client/transport/transport.js';
 import type { Clock } from '../../../common/clock.js';
 import { LogLogError } from '../../../proto/errors.js';
-
-/** Status replies and pings stay below this rate, which is 128 kbit/s. */
-const bytesPerMsMin = 16;
 
 /** Rejects with DEADLINE after a period of `timeoutMs` in which none of the connections carried a download. */
 export async function whileDownloading<Result>(

@@ -32,7 +32,7 @@ const calls = {
     request: { linearizable: true, clusterId: 'cluster-1' },
     reply: { end: 2 ** 53 - 1, dataEnd: 0 },
   },
-  status: { request: {}, reply: status },
+  status: { request: { clusterId: 'cluster-1' }, reply: status },
   trim: { request: { before: 17 }, reply: { firstOffset: 12 } },
   reclaim: { request: {}, reply: { entryOffset: 0, trimOffset: 4096 } },
   reportState: {

@@ -182,7 +182,9 @@ export class RecordingService implements NodeApi, LogNames {
     return this.#answer(request, signal, { end: 2 ** 53 - 1, dataEnd: 0 });
   }
 
-  status(request: unknown, signal: AbortSignal) {
+  /** A request without a cluster id is not recorded or delayed, because every connection begins with one. */
+  async status(request: { clusterId?: string }, signal: AbortSignal) {
+    if (request.clusterId === undefined && this.failure === undefined) return status;
     return this.#answer(request, signal, status);
   }
 

@@ -1,0 +1,56 @@
+/** The cluster and lineage that a client belongs to. It rejects the replies of any other. */
+import { LogLogError } from '../../proto/errors.js';
+import type { NodeStatus } from '../../proto/service.js';
+import { commonVersion, lineagesDiffer, protocolVersions } from '../../proto/service.js';
+
+export class ClusterIdentity {
+  clusterId: string | undefined;
+  /** Whether an admitted node with a leader has answered. */
+  hasServingNode = false;
+  #lineage: number | undefined;
+
+  constructor(clusterId: string | undefined) {
+    this.clusterId = clusterId;
+  }
+
+  /**
+   * Throws unless the client can use this node. Returns `restored` if the lineage has changed: terms and offsets go back
+   * in a restored cluster. `isFirstReply` is set for the first reply of an address that the caller has given.
+   */
+  accept(address: string, status: NodeStatus, isFirstReply: boolean): 'same' | 'restored' {
+    const { min, max } = status.versions;
+    if (commonVersion(status.versions) === undefined) {
+      const message =
+        `node at ${address} supports protocol versions ${min} to ${max}, this client ` +
+        `${protocolVersions.min} to ${protocolVersions.max}; upgrade the older one`;
+      throw new LogLogError('PROTOCOL_VERSION', message);
+    }
+    if (this.clusterId !== undefined && status.clusterId !== this.clusterId) {
+      const message =
+        `node at ${address} belongs to cluster ${status.clusterId}, not ${this.clusterId}; ` +
+        'check the addresses';
+      throw new LogLogError('WRONG_CLUSTER', message);
+    }
+    const isRestored = lineagesDiffer(this.#lineage, status.lineage);
+    if (isRestored) this.#checkLineage(address, status, isFirstReply);
+    this.clusterId = status.clusterId;
+    this.#lineage = status.lineage ?? this.#lineage;
+    this.hasServingNode ||= status.admitted && status.leader.leader !== undefined;
+    return isRestored ? 'restored' : 'same';
+  }
+
+  #checkLineage(address: string, { lineage, leader }: NodeStatus, isFirstReply: boolean): void {
+    // A node left over from the abandoned cluster has no leader, and must not displace the new one.
+    if (leader.leader === undefined) {
+      const message = `node at ${address} has no leader and belongs to lineage ${lineage}, not ${this.#lineage}`;
+      throw new LogLogError('UNAVAILABLE', message);
+    }
+    // The first requests are concurrent, so both lineages have a leader now.
+    if (this.hasServingNode && isFirstReply) {
+      const message =
+        `node at ${address} serves lineage ${lineage} of the cluster, and another address serves lineage ` +
+        `${this.#lineage}; stop the nodes that were left out of the restore or recovery`;
+      throw new LogLogError('WRONG_CLUSTER', message);
+    }
+  }
+}

@@ -1,0 +1,122 @@
+/** Opens the sockets of one address: the name lookup, TCP, an HTTP proxy's tunnel, TLS and HTTP/2. */
+import { once } from 'node:events';
+import type { IncomingMessage } from 'node:http';
+import { request } from 'node:http';
+import type { Socket } from 'node:net';
+import { connect, isIP } from 'node:net';
+import type { ConnectionOptions } from 'node:tls';
+import { connect as connectTls } from 'node:tls';
+import type { HostPort } from '../../common/parse/address.js';
+import { invalidAddress, isLoopback, splitAddress } from '../../common/parse/address.js';
+import { abortConnectAtExit, lookUpHost } from '../../common/pending-connects.js';
+import type { LogLogError } from '../../proto/errors.js';
+import { unreachable } from '../../proto/grpc.js';
+import { withoutResolver } from '../arguments.js';
+import type { Dialler, DialStage, Session } from '../connection/network.js';
+import type { HttpProxy } from './grpc-internals.js';
+import { httpProxyFor, startTransport } from './grpc-internals.js';
+import type { SessionSettings } from './grpc-session.js';
+import { GrpcSession } from './grpc-session.js';
+
+export interface DiallerSettings extends SessionSettings {
+  /** Returns the options for a handshake with this host. Undefined without TLS. */
+  readonly tlsOptions: ((host: string) => ConnectionOptions) | undefined;
+}
+
+export class GrpcDialler implements Dialler {
+  /** `host:port` */
+  readonly #authority: string;
+  readonly #settings: DiallerSettings;
+  readonly #proxy: HttpProxy | undefined;
+
+  constructor(address: string, settings: DiallerSettings) {
+    this.#authority = withoutResolver(address);
+    this.#settings = settings;
+    const target = splitAddress(this.#authority);
+    // Through a proxy, a loopback address would lead to the wrong host.
+    this.#proxy = target && !isLoopback(target) ? httpProxyFor(this.#authority) : undefined;
+  }
+
+  async resolve(): Promise<readonly string[]> {
+    const { host } = this.#firstHop;
+    if (isIP(host) !== 0) return [host];
+    try {
+      return (await lookUpHost(host)).map(({ address }) => address);
+    } catch (error) {
+      throw this.#failure(`name resolution failed: ${messageOf(error)}`, error);
+    }
+  }
+
+  async dial(
+    endpoint: string,
+    signal: AbortSignal,
+    onStage: (stage: DialStage) => void,
+  ): Promise<Session> {
+    const target = hostPortOf(this.#authority);
+    const tcp = connect({ host: endpoint, port: this.#firstHop.port, noDelay: true }).unref();
+    let socket = tcp.on('error', ignore);
+    signal.addEventListener('abort', () => socket.destroy(), { once: true });
+    abortConnectAtExit(tcp);
+    try {
+      await once(tcp, 'connect', { signal });
+      if (this.#proxy !== undefined) await openTunnel(tcp, this.#authority, this.#proxy);
+    } catch (error) {
+      throw this.#failure(messageOf(error), error);
+    }
+    try {
+      if (this.#settings.tlsOptions !== undefined) {
+        onStage('securing');
+        socket = connectTls({ ...this.#settings.tlsOptions(target.host), socket: tcp });
+        await once(socket.on('error', ignore), 'secureConnect', { signal });
+      }
+      onStage('greeting');
+      const transport = await startTransport(socket, this.#authority, target);
+      return new GrpcSession(
+        { tcp, socket, transport, authority: this.#authority },
+        this.#settings,
+      );
+    } catch (error) {
+      const reason = messageOf(error).replace(
+        /^(Failed to connect|Connection closed before) .*/,
+        'it closed the connection; it may require TLS, or may have rejected the client certificate',
+      );
+      throw unreachable(reason, error);
+    }
+  }
+
+  get #firstHop(): HostPort {
+    return hostPortOf(this.#proxy?.address ?? this.#authority);
+  }
+
+  /** The error for a first hop that cannot be used. */
+  #failure(reason: string, cause: unknown): LogLogError {
+    if (this.#proxy === undefined) return unreachable(reason, cause);
+    const remedy = 'check grpc_proxy, https_proxy, http_proxy and no_proxy';
+    return unreachable(`the HTTP proxy failed; ${remedy} (${reason})`, cause);
+  }
+}
+
+async function openTunnel(socket: Socket, authority: string, proxy: HttpProxy): Promise<void> {
+  const headers: Record<string, string> = { Host: authority };
+  if (proxy.credentials !== undefined)
+    headers['Proxy-Authorization'] = `Basic ${Buffer.from(proxy.credentials).toString('base64')}`;
+  const options = { method: 'CONNECT', path: authority, headers, createConnection: () => socket };
+  const reply = await once(request(options).end(), 'connect');
+  const [{ statusCode }, , firstBytes] = reply as [IncomingMessage, Socket, Buffer];
+  if (statusCode !== 200) throw new Error(`HTTP status ${statusCode}`);
+  if (firstBytes.length > 0) socket.unshift(firstBytes);
+}
+
+/** A node without a client port advertises an address that is not `host:port`. */
+function hostPortOf(address: string): HostPort {
+  const target = splitAddress(address);
+  if (target === undefined) throw unreachable(invalidAddress(address));
+  return target;
+}
+
+function messageOf(error: unknown): string {
+  return error instanceof Error ? error.message : String(error);
+}
+
+/** The stage that waits for a socket reports its errors. */
+function ignore(): void {}
