@@ -45,9 +45,16 @@ export function batchedCall(call: Call): BatchedCall {
 }
 
 /** Approximately, in UTF-16 code units. */
-export function lengthOf(call: BatchedCall): number {
+function lengthOf(call: BatchedCall): number {
   if (typeof call === 'string') return call.length;
   return setHeadBytes + call.key.length + (call.json ?? call.base64 ?? '').length;
+}
+
+/** An upper bound of the call's share of a command in the current version. */
+export function bytesOf(call: BatchedCall): number {
+  if (typeof call === 'string') return Buffer.byteLength(call) + 1;
+  const value = call.json === undefined ? call.base64?.length : Buffer.byteLength(call.json);
+  return `${binaryCall},`.length + setHeadBytes + 3 * call.key.length + (value ?? 0);
 }
 
 /** `version` is the least that the machine is known to have. */

@@ -10,7 +10,7 @@ import { noteReply } from '../../common/keep-alive.js';
 import type { CallTurn } from '../../host/call-order.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { BatchedCall } from '../command.js';
-import { batchedCall, encodeCommand, lengthOf } from '../command.js';
+import { batchedCall, encodeCommand, bytesOf } from '../command.js';
 import { operationsMax } from '../core/limits.js';
 import type { Call } from '../operations.js';
 import { featureOf } from '../operations.js';
@@ -20,12 +20,10 @@ import { failureOf, outageIn } from './failures.js';
 import type { WriteReply } from './protocol.js';
 import type { SpaceDemand } from './space-demand.js';
 import { demandOf, SpaceRefusal, strictest } from './space-demand.js';
+import { packedBytesMax } from '../../client/transport/proxy-errors.js';
 
 /** One operation, as JSON. It must fit into an entry. */
 export const callBytesMax = 15 * 2 ** 20;
-
-/** Only a single operation makes a batch longer. */
-const batchLengthMax = 2 ** 20;
 
 const waitingMax = 2 ** 20;
 
@@ -186,12 +184,12 @@ export class Session {
   }
 
   #takeBatch(waiting: Waiting[]): Waiting[] {
-    let [count, length] = [0, 0];
+    let [count, bytes] = [0, 0];
     for (const { call, turn } of waiting) {
       if (turn !== undefined && (turn.blocked !== undefined || this.#failsWith(turn) !== undefined))
         break;
-      length += lengthOf(call);
-      if (count === operationsMax || (count > 0 && length > batchLengthMax)) break;
+      bytes += bytesOf(call);
+      if (count === operationsMax || (count > 0 && bytes > packedBytesMax)) break;
       count += 1;
     }
     return waiting.splice(0, count);

@@ -23,11 +23,15 @@ import {
   resultIn,
   streamsService,
 } from './relay-frames.js';
+import { packedBytesMax } from '../../client/transport/proxy-errors.js';
 
 const batchedBytesMax = 16 * 2 ** 10;
 
-/** Limits the appends of one call to another node. */
+/** Limits the appends of one call. */
 const batchBytesMax = framesMax * batchedBytesMax;
+
+/** The lower limit for a call that may pass a proxy. The rest of the request is left for paths and options. */
+const remoteBatchBytesMax = packedBytesMax - framesMax * 1024;
 
 const policy: ServicePolicy = {
   service: streamsService,
@@ -268,5 +272,8 @@ function canJoin(batch: Batch, later: RelayTarget, bytes: number): boolean {
   if (node !== later.node || isTicketed !== later.isTicketed) return false;
   if (isLocal ? route !== later.route : timeoutMs !== later.timeoutMs) return false;
   if (batch.writes.length >= (isLocal ? localFramesMax : framesMax)) return false;
-  return isBatched(later, bytes) && batch.bytes + bytes <= batchBytesMax;
+  return (
+    isBatched(later, bytes) &&
+    batch.bytes + bytes <= (isLocal ? batchBytesMax : remoteBatchBytesMax)
+  );
 }
