@@ -64,6 +64,7 @@ need() {
       network) step install_debian ip:iproute2 nft:nftables curl:curl mkfs.ext4:e2fsprogs ;;
       postgres) step install_conda postgres postgresql ;;
       prometheus) step unpack_debian prometheus prometheus promtool ;;
+      proxies) step install_debian nginx:nginx-light haproxy:haproxy && step install_conda traefik traefik ;;
       redis) step install_conda redis-server redis-server=8.8 ;;
       s3) step install_conda weed seaweedfs=4.18 ;;
       shells) step install_debian zsh:zsh fish:fish ;;

@@ -7,7 +7,7 @@ newest_node_version=26.15.1
 # In the order of --all.
 parts=(
   checks simulated-log simulated-features server cli features system manual compat
-  frameworks libraries platforms pm2 toolchains node-versions mutants
+  frameworks libraries platforms pm2 proxies toolchains node-versions mutants
 )
 
 # The parts that run the slow tests of some folders.
@@ -27,6 +27,7 @@ declare -A folders=(
   [libraries]='test/third-party/libraries'
   [platforms]='test/third-party/platforms'
   [pm2]='test/third-party/pm2'
+  [proxies]='test/third-party/proxies'
   [toolchains]='test/third-party/toolchains'
 )
 
@@ -44,6 +45,7 @@ declare -A needs=(
   [libraries]='browser postgres redis'
   [platforms]='go kubernetes systemd wine'
   [pm2]='redis'
+  [proxies]='proxies'
 )
 
 # What loads, bundles, opens, takes over and closes, for the oldest release of Node.js.
