@@ -14,6 +14,7 @@ const programs = new Map(
     keys: 'keys/main.js',
     links: 'links/main.js',
     logs: 'logs/main.js',
+    idle: 'idle.js',
     pauses: 'pauses/main.js',
     peers: 'main.js',
     scale: 'scale/main.js',
