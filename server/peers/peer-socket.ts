@@ -46,8 +46,8 @@ export function openPeerSocket(address: string, options: ConnectionOptions): Pee
 }
 
 /**
- * Opens trial connections beside a late handshake, and calls back when one opens promptly. The peer and the link are then
- * not slow, so the handshake has stalled. A trial sends no hello, which would displace the real connection.
+ * Opens trial connections beside a late handshake, and calls back when one works promptly. The peer and the link are then
+ * not slow, so the handshake has stalled. A trial sends a ping instead of a hello, which would displace the real connection.
  */
 export function whenOvertaken(
   address: string,
@@ -58,7 +58,8 @@ export function whenOvertaken(
   const beginTrial = (): void => {
     trial?.terminate();
     trial = openPeerSocket(address, options).websocket;
-    trial.on('error', () => undefined).once('open', onOvertaken);
+    trial.on('error', () => undefined).once('pong', onOvertaken);
+    trial.once('open', () => trial?.ping());
     timer = options.clock.after(trialIntervalMs, beginTrial);
   };
   let timer = options.clock.after(trialIntervalMs, beginTrial);

@@ -17,11 +17,11 @@ t.jobs = 7;
 
 /** Delays the `nth` chunk that each connection sends to the target. */
 async function slowProxy(t: Test, nth: number, delayMs: number) {
-  const proxy = { target: '', address: '', connections: 0 };
+  const proxy = { target: '', address: '', callers: [] as Socket[] };
   const sockets: Socket[] = [];
   const server = createServer((incoming) => {
     const outgoing = connectTo(proxy.target);
-    proxy.connections += 1;
+    proxy.callers.push(incoming);
     for (const socket of [incoming, outgoing]) sockets.push(socket.on('error', () => undefined));
     let count = 0;
     incoming.on('data', (chunk) => {
@@ -55,7 +55,8 @@ async function connectSlowly(t: Test, nth: number, electionTimeoutMs: number) {
     },
   );
   await until('the handshake', () => b?.node.handshakes.has('a') === true);
-  return proxy.connections;
+  // The number of the attempt that succeeded. Trial connections beside it come later.
+  return 1 + proxy.callers.findIndex((caller) => !caller.destroyed && !caller.isPaused());
 }
 
 t.test('the timeout grows until a slow request is answered', async (t) => {
