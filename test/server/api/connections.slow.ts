@@ -118,7 +118,7 @@ t.test('closing the server lets running calls finish', async (t) => {
   t.teardown(() => client.close());
   let open = () => {};
   service.gate = new Promise((resolve) => (open = resolve));
-  const running = callUnary(client, loglogMethods.status, {});
+  const running = callUnary(client, loglogMethods.status, { clusterId: 'cluster-1' });
   await until(() => service.requests.length === 1);
   const closed = server.close(60_000);
   open();

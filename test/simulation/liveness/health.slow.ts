@@ -247,7 +247,7 @@ t.test('if the client alone cannot reach the leader, the error begins with that'
   const { cluster, leader, run } = await start();
   cluster.clients.cut('cut', leader.address);
   await t.rejects(run(cluster.client('cut').append('entry', { timeoutMs: 3000 })), {
-    message: new RegExp(`NO_LEADER: ${leader.id}: .*; cluster has no leader that this client`),
+    message: new RegExp(`NO_LEADER: this client cannot reach the leader ${leader.id} at `),
   });
 });
 
