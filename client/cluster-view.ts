@@ -31,6 +31,8 @@ export interface Environment {
   readonly createFanOut?: (clock: Clock) => FanOut;
   /** Logger for changes of reachability and leadership. */
   readonly logger?: Logger;
+  /** Reports a failure that must not go unnoticed, if there is no logger. */
+  readonly emitWarning?: (message: string) => void;
   /** The id of the node that runs in this process. */
   readonly localNode?: string;
   /** That node's logger, for the machines that are opened on this client. */

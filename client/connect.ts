@@ -1,6 +1,6 @@
 import type { Logger } from '../common/logger.js';
 import { checkOptions, optionTypes } from '../common/option-types.js';
-import { backgroundTimers, systemClock, systemRandom } from '../common/system.js';
+import { backgroundTimers, emitWarning, systemClock, systemRandom } from '../common/system.js';
 import { loadTracing } from '../common/tracing.js';
 import { parseAddresses } from './arguments.js';
 import { checkedTokenSource } from './transport/bearer-token.js';
@@ -50,6 +50,7 @@ export async function connect(
     }),
     clock: systemClock,
     backgroundTimers,
+    emitWarning,
     random: systemRandom,
     seeds: parseAddresses(cluster),
     ...(clusterId !== undefined && { clusterId }),

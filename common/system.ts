@@ -65,3 +65,7 @@ export const systemRandom: RandomSource = {
   // Unlike randomBytes, randomInt draws from a cache.
   fraction: () => randomInt(2 ** 47) / 2 ** 47,
 };
+
+export function emitWarning(message: string): void {
+  process.emitWarning(message, 'LogLogWarning');
+}

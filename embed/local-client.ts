@@ -2,7 +2,7 @@
 import type { ClientOptions } from '../client/client.js';
 import type { Transport } from '../client/transport/transport.js';
 import { withLocalNode } from '../client/transport/transport.js';
-import { backgroundTimers, systemClock, systemRandom } from '../common/system.js';
+import { backgroundTimers, emitWarning, systemClock, systemRandom } from '../common/system.js';
 import type { NodeApi } from '../proto/methods.js';
 import type { NodeOptions } from '../server/index.js';
 import type { NodeFacts } from './link/link.js';
@@ -20,6 +20,7 @@ export function localClientOptions(
     seeds: [address],
     clock: systemClock,
     backgroundTimers,
+    emitWarning,
     random: systemRandom,
     clusterId,
     localNode: id,
