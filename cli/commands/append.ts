@@ -5,6 +5,7 @@ import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import type { Readable } from 'node:stream';
 import { internal } from '../../client/internal.js';
+import { reasonOf, untilAborted } from '../../common/call-scope.js';
 import type { Client, Position, Ticket, Writer } from '../../index.js';
 import { LogLogError, withOutcome } from '../../proto/errors.js';
 import { bodyBytesMax, entryLengthBytes } from '../../proto/limits.js';
@@ -21,6 +22,7 @@ import {
 } from '../shared/command-options.js';
 import type { Framing } from '../shared/frames.js';
 import { entriesOf, inputFrames, lineWarning } from '../shared/frames.js';
+import { Interruption } from '../shared/interruption.js';
 import { Output, startProgress, warn } from '../shared/output.js';
 
 /** How long an entry may wait for its acknowledgement without --timeout. */
@@ -107,28 +109,52 @@ async function appendArguments(
 
 type Print = (position: Position) => Promise<void>;
 
+/** After `stop`, it yields the complete entries that have been read, and then throws the reason of that signal. */
+type Input = (stop: AbortSignal) => AsyncIterable<Buffer>;
+
+interface EachOptions {
+  readonly timeoutMs: number;
+  readonly totalBytes: number | undefined;
+  readonly print: Print;
+  /** What messages call an entry of the input. */
+  readonly unit: 'line' | 'entry';
+  readonly interrupted: AbortSignal;
+}
+
 async function runAppend(texts: readonly string[], options: AppendCommandOptions): Promise<void> {
   const { file: files = [] } = options;
   const totalBytes = await lengthOf(files);
   const framing: Framing =
     options.split === undefined ? { type: options.frame } : { type: 'split', bytes: options.split };
-  const entries = texts.length > 0 ? entriesOfTexts(texts) : entriesIn(files, framing);
+  const input: Input = (stop) =>
+    texts.length > 0 ? entriesOfTexts(texts) : entriesIn(files, framing, stop);
+  const isLines = texts.length === 0 && (framing.type === 'line' || framing.type === 'text');
+  const unit = isLines ? 'line' : 'entry';
   const { expect, timeout: timeoutMs = entryTimeoutMs } = options;
   const output = new Output();
-  try {
-    await withClient(options, async (client) => {
-      let checked: Promise<void> | undefined;
-      const print: Print = ({ offset, end }) => {
-        if (options.log === undefined) checked ??= warnIfShared(client);
-        return output.line(options.json ? JSON.stringify({ offset, end }) : String(offset));
-      };
-      if (expect === undefined) await appendEach(client, entries, { timeoutMs, totalBytes, print });
-      else await appendTogether(client, entries, { timeoutMs, expect, print });
-      await checked;
-    });
-  } finally {
-    await output.flush();
-  }
+  const interruption = new Interruption(
+    'entries without a printed offset may or may not be stored',
+  );
+  const work = withClient(options, async (client) => {
+    const interrupted = interruption.listen();
+    let checked: Promise<void> | undefined;
+    const print: Print = ({ offset, end }) => {
+      if (options.log === undefined) checked ??= warnIfShared(client);
+      return output.line(options.json ? JSON.stringify({ offset, end }) : String(offset));
+    };
+    if (expect === undefined)
+      await appendEach(client, input, { timeoutMs, totalBytes, print, unit, interrupted });
+    else await appendTogether(client, input(interrupted), { timeoutMs, expect, print });
+    await checked;
+  });
+  const flushed = async (): Promise<void> => {
+    try {
+      await work;
+    } finally {
+      await output.flush();
+    }
+  };
+  await interruption.around(flushed(), options);
 }
 
 /** Never rejects. The status needs no permission, and an acknowledgement has shown which node leads. */
@@ -143,20 +169,38 @@ async function warnIfShared(client: Client): Promise<void> {
 }
 
 /** Entries acknowledged before a failure stay in the log. After one, no more input is read. */
-async function appendEach(
-  client: Client,
-  entries: AsyncIterable<Buffer>,
-  options: { timeoutMs: number; totalBytes: number | undefined; print: Print },
-): Promise<void> {
-  const { timeoutMs, totalBytes, print } = options;
+async function appendEach(client: Client, input: Input, options: EachOptions): Promise<void> {
+  const { timeoutMs, totalBytes, print, unit, interrupted } = options;
   // Offsets and a progress bar would garble each other on one terminal.
   const progress = startProgress('appending', process.stdout.isTTY ? undefined : totalBytes);
   let bytesAcknowledged = 0;
+  let stored = 0;
   const receipts = new Receipts(async (position, bytes) => {
+    stored += 1;
     bytesAcknowledged += bytes;
     progress.update(bytesAcknowledged);
     await print(position);
   });
+  const lastStored = (): string =>
+    `${unit} ${stored} of the input is the last that is known to be stored`;
+  try {
+    const entries = input(AbortSignal.any([interrupted, receipts.signal]));
+    await send(client, entries, receipts, timeoutMs).finally(() => progress.stop());
+  } catch (error) {
+    if (stored === 0 || !(error instanceof LogLogError)) throw error;
+    if (error === interrupted.reason) return warn(`${error.message}; ${lastStored()}`);
+    error.message += `; ${lastStored()}`;
+    throw error;
+  }
+  if (receipts.count === 0) throw nothingToAppend();
+}
+
+async function send(
+  client: Client,
+  entries: AsyncIterable<Buffer>,
+  receipts: Receipts,
+  timeoutMs: number,
+): Promise<void> {
   let writer: Writer | undefined;
   try {
     for await (const entry of entries) {
@@ -173,10 +217,12 @@ async function appendEach(
       if (receipts.pending >= entriesPendingMax) await receipts.settled();
     }
   } finally {
-    // Malformed input ends the loop too, while the entries before it are in flight.
-    await receipts.settled().finally(() => progress.stop());
+    // Malformed input and a signal end the loop too, while the entries before are in flight. The receipts report a
+    // failure of the writer, which closing the client would otherwise throw in their place.
+    await receipts.settled().catch(() => undefined);
+    await writer?.close().catch(() => undefined);
+    await receipts.settled();
   }
-  if (receipts.count === 0) throw nothingToAppend();
 }
 
 /** One batch: all entries are appended, or none. */
@@ -212,10 +258,11 @@ async function* entriesOfTexts(texts: readonly string[]): AsyncGenerator<Buffer,
 async function* entriesIn(
   files: readonly string[],
   framing: Framing,
+  stop: AbortSignal,
 ): AsyncGenerator<Buffer, void> {
   for (const file of files.length === 0 ? [undefined] : files) {
     let warning: string | undefined;
-    for await (const entry of entriesOf(chunksOf(file), framing)) {
+    for await (const entry of entriesOf(chunksOf(file, stop), framing)) {
       if (framing.type === 'line' && warning === undefined) {
         warning = lineWarning(entry);
         if (warning !== undefined) warn(file === undefined ? warning : `${file}: ${warning}`);
@@ -225,10 +272,24 @@ async function* entriesIn(
   }
 }
 
-async function* chunksOf(file: string | undefined): AsyncGenerator<Buffer, void> {
+/** A stop throws instead of ending the input, so that half a line is never stored as an entry. */
+async function* chunksOf(
+  file: string | undefined,
+  stop: AbortSignal,
+): AsyncGenerator<Buffer, void> {
   const stream: Readable =
     file === undefined ? process.stdin : createReadStream(file, { highWaterMark: fileChunkBytes });
-  for await (const chunk of stream) yield chunk as Buffer;
+  const chunks: AsyncIterator<Buffer> = stream[Symbol.asyncIterator]();
+  while (!stop.aborted) {
+    const chunk = await untilAborted(chunks.next(), stop);
+    if (chunk.done === true) return;
+    yield chunk.value;
+  }
+  // The stream has read ahead, and a pipe cannot take those bytes back.
+  const buffered = stream.read(stream.readableLength) as Buffer | null;
+  stream.destroy();
+  if (buffered !== null) yield buffered;
+  throw reasonOf(stop);
 }
 
 /** Undefined for standard input, pipes and devices. */
@@ -252,6 +313,7 @@ export class Receipts {
   readonly #onAcknowledged: (position: Position, bytes: number) => Promise<void>;
   #settled: Promise<void> = Promise.resolve();
   #failure: LogLogError | undefined;
+  readonly #failing = new AbortController();
   #count = 0;
   #pending = 0;
 
@@ -272,6 +334,11 @@ export class Receipts {
 
   get failed(): boolean {
     return this.#failure !== undefined;
+  }
+
+  /** Aborted at the first failure. */
+  get signal(): AbortSignal {
+    return this.#failing.signal;
   }
 
   add({ durable }: Ticket, bytes: number): void {
@@ -305,6 +372,7 @@ export class Receipts {
   #fail(error: unknown): void {
     if (!(error instanceof LogLogError)) throw error;
     this.#failure ??= error;
+    this.#failing.abort(error);
     if (error.outcome !== 'none') this.#failure = withOutcome(this.#failure, 'unknown');
   }
 }

@@ -99,10 +99,7 @@ export class Output {
   constructor(stream: Writable = process.stdout) {
     this.#stream = stream;
     this.#state = { type: 'open' };
-    stream.on('error', (error: NodeJS.ErrnoException) => {
-      this.#state = error.code === 'EPIPE' ? { type: 'closed' } : { type: 'failed', error };
-      this.#ended.abort();
-    });
+    stream.on('error', (error) => this.#end(error));
   }
 
   /** Aborted once a write has found the stream closed or has failed. `flush` then throws the failure. */
@@ -143,9 +140,18 @@ export class Output {
     this.#collected = [];
     this.#collectedBytes = 0;
     if (this.#state.type === 'open') {
-      await new Promise<void>((resolve) => this.#stream.write(bytes, () => resolve()));
+      const error = await new Promise<Error | null | undefined>((resolve) =>
+        this.#stream.write(bytes, resolve),
+      );
+      if (error) this.#end(error);
     }
     if (this.#state.type === 'failed') throw this.#state.error;
+  }
+
+  #end(error: NodeJS.ErrnoException): void {
+    if (this.#state.type !== 'open') return;
+    this.#state = error.code === 'EPIPE' ? { type: 'closed' } : { type: 'failed', error };
+    this.#ended.abort();
   }
 }
 
