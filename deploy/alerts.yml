@@ -198,6 +198,19 @@ groups:
             Its replicas may share a zone with others unnoticed. Restart the node with --zone, and
             run `loglog status`.
 
+      # Keep the threshold above the interval of consumers that run periodically.
+      - alert: LogLogConsumerBehind
+        expr: max by (job, log, cursor) (loglog_cursor_oldest_wait_seconds) > 900
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Consumer {{ $labels.cursor }} of {{ $labels.job }} is {{ $value | humanizeDuration }} behind'
+          description: >-
+            Run `loglog cursors`. If the offset does not advance, start the consumer, or see the
+            errors in its log. If it is no longer used, call cursor(name).remove() on the client
+            of its log.
+
       # Keep the threshold above the duration of the slowest handler or scheduled job.
       - alert: LogLogGroupBehind
         expr: max by (job, group) (loglog_group_oldest_wait_seconds) > 900

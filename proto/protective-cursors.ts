@@ -24,3 +24,8 @@ export function tombstoneOf(cursorName: string): string {
 export function isTombstoneName(name: string): boolean {
   return name.startsWith(tombstoneOf('machine/'));
 }
+
+/** Whether the cursor is the position of an application's reader. */
+export function isConsumerCursor(name: string): boolean {
+  return !isProtected(name) && !isTombstoneName(name);
+}

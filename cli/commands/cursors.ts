@@ -1,6 +1,7 @@
 /** `loglog cursors`: lists the named cursors and their lag. */
 import type { Command } from 'commander';
-import { formatSize } from '../../common/wording.js';
+import { consumersIn, namedLogsOf } from '../../console/backend/checks/consumer-lags.js';
+import { isConsumerCursor } from '../../proto/protective-cursors.js';
 import type { ClusterOptions, JsonOption } from '../shared/command-options.js';
 import {
   callTimeoutMs,
@@ -10,32 +11,34 @@ import {
   timeoutOption,
   withClient,
 } from '../shared/command-options.js';
-import { formatTable, printResult } from '../shared/output.js';
+import { consumerLines, lagCells } from '../shared/consumer-table.js';
+import { formatTable, printResult, warn } from '../shared/output.js';
 
 export function cursorsCommand(): Command {
   return commandOnCluster('cursors', 'list consumer cursors and their lag')
     .addOption(logOption())
-    .description('List the named cursors with their offsets and their lag.')
+    .description(
+      'List the cursors of a log with their offsets and their lag. Without --log, also list the consumers of every named log.',
+    )
     .addOption(timeoutOption('the request', '10s'))
     .addHelpText('after', examples('loglog cursors', 'loglog cursors --json | jq .cursors'))
     .action((options: ClusterOptions & JsonOption) =>
       withClient(options, async (client) => {
         const timeoutMs = options.timeout ?? callTimeoutMs;
-        const positions = await client.cursors({ timeoutMs });
-        const { dataEnd } = await client.end({ timeoutMs });
-        const cursors = positions.map((each) => ({
-          ...each,
-          lagBytes: Math.max(0, dataEnd - each.offset),
-        }));
-        const rows = cursors.map(({ name, offset, lagBytes }) => [
-          name,
-          `${offset}`,
-          formatSize(lagBytes),
-        ]);
+        const cursors = await client.cursors({ timeoutMs });
+        const named = options.log === undefined ? await namedLogsOf(client, timeoutMs) : [];
+        const others = await consumersIn(client, named, timeoutMs);
+        const own = cursors
+          .filter(({ name }) => isConsumerCursor(name))
+          .map((cursor) => ({ log: options.log ?? null, ...cursor }));
+        const rows = cursors.map((each) => [each.name, `${each.offset}`, ...lagCells(each)]);
+        if (options.json && others.unchecked.length > 0)
+          warn(`the consumers of these logs are unknown: ${others.unchecked.join(', ')}`);
         await printResult(
           options,
-          { cursors },
-          ...formatTable([['name', 'offset', 'lag'], ...rows]),
+          { cursors, consumers: [...own, ...others.rows] },
+          ...formatTable([['name', 'offset', 'lag', 'oldest wait'], ...rows]),
+          ...consumerLines(others),
         );
       }),
     );

@@ -1,5 +1,6 @@
 /** `loglog tail`: prints entries as lines or JSON. */
 import { Command, Option } from 'commander';
+import { untilAborted } from '../../common/call-scope.js';
 import { printable } from '../../common/printable.js';
 import type { Client, Entry, ReadOptions } from '../../index.js';
 import { lineOf } from '../../streams/entry-decoder.js';
@@ -19,16 +20,22 @@ import {
   withinDeadline,
 } from '../shared/command-options.js';
 import type { RecordsOption } from '../shared/entry-reading.js';
-import { isShown, operationsOf, readEntries, recordsOption } from '../shared/entry-reading.js';
+import {
+  operationsOf,
+  readEntries,
+  recordsOption,
+  withOutageNotices,
+} from '../shared/entry-reading.js';
 import { frameEntry } from '../shared/frames.js';
 import { Output } from '../shared/output.js';
-import { findLast, findTime } from '../../client/read/tail-start.js';
+import { Interruption } from '../shared/interruption.js';
 
 interface TailCommandOptions extends ClusterOptions, NodeOption, JsonOption, RecordsOption {
   readonly from: number | 'start' | 'end';
   readonly lineage?: number;
   readonly last?: number;
   readonly since?: Date;
+  readonly cursor?: string;
   readonly limit?: number;
   readonly follow?: true;
 }
@@ -58,6 +65,10 @@ export function tailCommand(): Command {
         .argParser(parseTime)
         .conflicts('from'),
     )
+    .option(
+      '--cursor <name>',
+      'resume at this cursor and save the progress; --from, --last and --since apply only if it is new',
+    )
     .option('-f, --follow', 'keep printing new entries until interrupted')
     .addOption(new Option('--limit <count>', 'stop after this many entries').argParser(parseLimit))
     .addOption(recordsOption().default('raw', 'decode on a terminal without --json, otherwise raw'))
@@ -71,6 +82,7 @@ export function tailCommand(): Command {
       'after',
       examples(
         'loglog tail --follow --from end',
+        'loglog tail --log orders --cursor export --follow',
         'loglog tail --json --limit 10',
         'loglog tail --records decode --last 20',
       ),
@@ -79,9 +91,13 @@ export function tailCommand(): Command {
       const isForPerson = process.stdout.isTTY && !given.json;
       const decodes = isForPerson && command.getOptionValueSource('records') === 'default';
       const options: TailCommandOptions = decodes ? { ...given, records: 'decode' } : given;
-      return withClient(options, (client) =>
-        withinDeadline(options.timeout, (signal) => tail(client, options, signal)),
+      const interruption = new Interruption('the latest entries will be printed again');
+      const work = withClient(options, (client) =>
+        withinDeadline(options.timeout, (signal) =>
+          withOutageNotices(client, options, () => tail(client, options, signal, interruption)),
+        ),
       );
+      return interruption.around(work, options);
     });
 }
 
@@ -89,27 +105,28 @@ async function tail(
   client: Client,
   options: TailCommandOptions,
   deadline: AbortSignal,
+  interruption: Interruption,
 ): Promise<void> {
+  const { since, last, cursor, limit, lineage, follow, node } = options;
   const output = new Output();
+  const interrupted = cursor === undefined ? undefined : interruption.listen();
   // A write fails after the loop has begun to wait for the next entry, which may never come.
-  const signal = AbortSignal.any([deadline, output.ended]);
-  const { last, lineage, follow, node, records } = options;
-  const from = await startOf(client, options, { node, signal });
-  // Entries appended while this runs must not increase the number printed.
-  const { limit = follow ? undefined : last } = options;
-  // Hidden entries do not count.
-  const range = { from, lineage, follow, node, signal, ...(records !== 'hide' && { limit }) };
-  let left = limit ?? Infinity;
-  try {
-    for await (const entry of readEntries(client, range, options)) {
-      if (!isShown(entry, options)) continue;
-      for (const part of partsOf(entry, options)) await output.write(part);
-      left -= 1;
-      if (output.closed || left === 0) break;
-    }
-  } catch (error) {
-    if (!output.ended.aborted) throw error;
+  const signal = AbortSignal.any([deadline, output.ended, ...(interrupted ? [interrupted] : [])]);
+  const from = (since ?? last) === undefined ? options.from : undefined;
+  const records = options.records === 'hide' ? 'hide' : 'raw';
+  const range: ReadOptions = { from, since, last, cursor, limit, lineage, follow, node, records };
+  for await (const entry of readEntries(client, { ...range, signal }, options)) {
+    const parts = partsOf(entry, options);
+    if (interrupted === undefined) for (const part of parts) await output.write(part);
+    else await untilAborted(writeThrough(output, parts), interrupted);
+    if (output.ended.aborted) break;
   }
+  await output.flush();
+}
+
+/** With a cursor, asking for the next entry marks this one as done, so it must have left the process by then. */
+async function writeThrough(output: Output, parts: readonly (Buffer | string)[]): Promise<void> {
+  for (const part of parts) await output.write(part);
   await output.flush();
 }
 
@@ -124,15 +141,4 @@ function partsOf(entry: Entry, options: TailCommandOptions): readonly (Buffer | 
   if (decoded !== undefined) return decoded.map((operation) => `${lineOf(operation)}\n`);
   if (!process.stdout.isTTY) return frameEntry(data, 'line');
   return [`${data.toString().split('\t').map(printable).join('\t')}\n`];
-}
-
-function startOf(
-  client: Client,
-  options: TailCommandOptions,
-  place: Pick<ReadOptions, 'node' | 'signal'>,
-): Promise<ReadOptions['from']> | ReadOptions['from'] {
-  const { from, last, since } = options;
-  if (last !== undefined) return findLast(client, last, place, (entry) => isShown(entry, options));
-  if (since !== undefined) return findTime(client, since, place);
-  return from;
 }

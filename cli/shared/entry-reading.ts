@@ -7,6 +7,7 @@ import type { DecodedOperation } from '../../streams/entry-decoder.js';
 import { decodeEntry, isRecord } from '../../streams/entry-decoder.js';
 import type { ClusterOptions } from './command-options.js';
 import { warn } from './output.js';
+import { reportOutages } from './outage-notices.js';
 
 export interface RecordsOption {
   readonly records: 'raw' | 'decode' | 'hide';
@@ -45,4 +46,15 @@ export function readEntries(
       ),
   };
   return client.read(options);
+}
+
+/** Runs `work`, and reports outages meanwhile if the command follows the log. */
+export async function withOutageNotices(
+  client: Client,
+  { follow, node }: Pick<ReadOptions, 'follow' | 'node'>,
+  work: () => Promise<void>,
+): Promise<void> {
+  const ended = new AbortController();
+  if (follow === true) void reportOutages(client, node, ended.signal);
+  await work().finally(() => ended.abort());
 }

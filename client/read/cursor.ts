@@ -1,6 +1,11 @@
 /** A consumer's saved position. The log stores it, and retains the entries that the consumer has not read. */
 import { checkOptions } from '../../common/option-types.js';
-import type { CursorConditions, CursorPosition } from '../../proto/service.js';
+import type {
+  CursorConditions,
+  ReadCursorsReply,
+  ReadCursorsRequest,
+  SaveCursorRequest,
+} from '../../proto/service.js';
 import { checkOffset } from '../arguments.js';
 import type { CallOptions, Within } from '../../common/call-scope.js';
 import { callOptionTypes } from '../../common/call-scope.js';
@@ -32,8 +37,8 @@ export class Cursor {
   }
 
   /**
-   * Records that everything before `offset` has been read. Every call writes to the log, so save
-   * periodically, not after each entry.
+   * Records that everything before `offset` has been read. A call writes to the log, so save periodically, not
+   * after each entry. A save that would pass only the saves of cursors is skipped.
    */
   async save(offset: number, options: CallOptions = {}): Promise<void> {
     checkOptions('save', options, callOptionTypes);
@@ -62,27 +67,35 @@ export class Cursor {
   ): Promise<void> {
     const cursor = { ...conditions, name: this.name, ...(offset !== undefined && { offset }) };
     await this.#within('saving the cursor', options, (signal) =>
-      ask(this.#cluster, signal, {
-        what: 'saving the cursor',
-        route: { type: 'leader' },
-        attemptTimeoutMs,
-        finalCodes: ['OFFSET_BEYOND_END', 'HISTORY_CHANGED'],
-        ask: (service, attempt) =>
-          service.saveCursor({ ...cursor, ...this.#cluster.identity() }, attempt),
-      }),
+      saveCursor(this.#cluster, cursor, signal),
     );
   }
+}
+
+export async function saveCursor(
+  cluster: ClusterView,
+  request: SaveCursorRequest,
+  signal: AbortSignal,
+): Promise<void> {
+  await ask(cluster, signal, {
+    what: 'saving the cursor',
+    route: { type: 'leader' },
+    attemptTimeoutMs,
+    finalCodes: ['OFFSET_BEYOND_END', 'HISTORY_CHANGED'],
+    ask: (service, attempt) => service.saveCursor({ ...request, ...cluster.identity() }, attempt),
+  });
 }
 
 export async function readCursors(
   cluster: ClusterView,
   signal: AbortSignal,
-): Promise<readonly CursorPosition[]> {
+  request: ReadCursorsRequest = {},
+): Promise<ReadCursorsReply['cursors']> {
   const { cursors } = await ask(cluster, signal, {
     what: 'reading the cursors',
     route: { type: 'any' },
     attemptTimeoutMs,
-    ask: (service, attempt) => service.readCursors(cluster.identity(), attempt),
+    ask: (service, attempt) => service.readCursors({ ...request, ...cluster.identity() }, attempt),
   });
   return cursors;
 }

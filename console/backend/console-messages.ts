@@ -32,6 +32,7 @@ export const heartbeatMs = 1000;
 /** `log` is empty for the default log. */
 export interface Queries {
   overview: { input: object; result: Overview };
+  consumers: { input: object; result: Consumers & { readonly count: number } };
   cursors: { input: { log: string }; result: readonly CursorRow[] };
   /** Follows the log unless a position is given. */
   entries: { input: { log: string } & Position; result: EntryRange };
@@ -165,6 +166,19 @@ export interface CursorRow {
   readonly name: string;
   readonly offset: number | string;
   readonly lagBytes: number;
+  /** Absent for the consumer of a stream. */
+  readonly oldestWaitMs?: number;
+}
+
+export interface ConsumerRow extends Required<CursorRow> {
+  /** Null for the default log. */
+  readonly log: string | null;
+}
+
+export interface Consumers {
+  readonly rows: readonly ConsumerRow[];
+  /** The logs that did not answer. */
+  readonly unchecked: readonly ConsumerRow['log'][];
 }
 
 export interface Position {

@@ -11,12 +11,18 @@ import type { Streams } from '../../streams/streams.js';
 import type { Sources } from './cluster-overview.js';
 import { ClusterSurvey } from './cluster-overview.js';
 import type { InputOf, Overview, QueryName, ResultOf } from './console-messages.js';
+import { rowsMax } from './console-messages.js';
+import { consumersIn, namedLogsOf } from './checks/consumer-lags.js';
 import { GroupBrowser } from './group-browser.js';
 import { LogBrowser } from './log-browser.js';
 import { RecordBrowser } from './record-browser.js';
 import { StreamBrowser } from './stream-browser.js';
 
 const refreshMs = 1000;
+
+/** The list of consumers takes one request per log. */
+const consumersRefreshMs = 5000;
+const consumersTimeoutMs = 3000;
 
 export interface Query<Result = unknown> {
   /** Throws unless the caller has the permission now. */
@@ -49,6 +55,7 @@ const inputTypes: {
   ];
 } = {
   overview: [{}, []],
+  consumers: [{}, []],
   cursors: [{ log: text }, ['log']],
   entries: [{ log: text, from: offset, before: offset, timeMs: offset }, ['log']],
   entry: [{ log: text, offset, at: offset }, ['log', 'offset', 'at']],
@@ -73,6 +80,7 @@ const inputTypes: {
 export function queriesOn(sources: Sources, inspector: Inspector): OpenQuery {
   const table: QueryTable<QueryName> = {
     ...logQueries(sources),
+    ...consumerQueries(sources),
     ...streamQueries(sources),
     ...groupQueries(sources),
     ...recordQueries(new RecordBrowser(inspector)),
@@ -87,6 +95,23 @@ export function queriesOn(sources: Sources, inspector: Inspector): OpenQuery {
     const [types, required] = inputTypes[name];
     checkOptions(name, input, types, required);
     return table[name](input, principal);
+  };
+}
+
+function consumerQueries({ client }: Sources): QueryTable<'consumers'> {
+  const list = async (principal: Principal): Promise<ResultOf<'consumers'>> => {
+    const { rules } = principal.demand('status');
+    const logs = [null, ...(await namedLogsOf(client, consumersTimeoutMs))].filter(
+      (log) => rules.rights.has('read') && coversLog(rules, 'read', log ?? defaultLog),
+    );
+    const { rows, unchecked } = await consumersIn(client, logs, consumersTimeoutMs);
+    return { rows: rows.slice(0, rowsMax), count: rows.length, unchecked };
+  };
+  return {
+    consumers: (_input, principal) => ({
+      authorize: () => principal.demand('status'),
+      results: (signal) => polled(() => list(principal), signal, consumersRefreshMs),
+    }),
   };
 }
 
@@ -231,9 +256,10 @@ async function* single<Result>(read: () => Promise<Result>): AsyncGenerator<Resu
 async function* polled<Result>(
   read: () => Promise<Result>,
   signal: AbortSignal,
+  intervalMs: number = refreshMs,
 ): AsyncGenerator<Result> {
   for (;;) {
     yield await read();
-    await sleep(refreshMs, undefined, { signal });
+    await sleep(intervalMs, undefined, { signal });
   }
 }

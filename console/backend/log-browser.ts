@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Client } from '../../client/client.js';
 import { verifyPage } from '../../client/read/pages.js';
-import { findTime } from '../../client/read/tail-start.js';
+import type { ReadOptions } from '../../client/read/read-options.js';
 import { Semaphore } from '../../common/semaphore.js';
 import type { Entry } from '../../proto/entries.js';
 import { entriesOf } from '../../proto/entries.js';
@@ -53,14 +53,8 @@ export class LogBrowser {
     this.#call = { signal, timeoutMs };
   }
 
-  async cursors(): Promise<CursorRow[]> {
-    const cursors = await this.#client.cursors(this.#call);
-    const { dataEnd } = await this.#client.end(this.#call);
-    return cursors.map(({ name, offset }) => ({
-      name,
-      offset,
-      lagBytes: Math.max(0, dataEnd - offset),
-    }));
+  cursors(): Promise<readonly CursorRow[]> {
+    return this.#client.cursors(this.#call);
   }
 
   async entry(offset: number, at: number): Promise<EntryDetails> {
@@ -128,10 +122,22 @@ export class LogBrowser {
   async *ranges({ from, before, timeMs }: Position): AsyncGenerator<EntryRange> {
     if (from !== undefined) yield await this.#after(from);
     else if (before !== undefined) yield await this.#before(before, 0);
-    else if (timeMs !== undefined) {
-      const start = await findTime(this.#client, new Date(timeMs), { signal: this.#call.signal });
-      yield await this.#after(start === 'start' ? 0 : start);
-    } else yield* this.#follow();
+    else if (timeMs !== undefined) yield await this.#after(await this.#offsetAt(timeMs));
+    else yield* this.#follow();
+  }
+
+  /** Returns 0 if no entry is older than the time, so that the page offers no earlier one. */
+  async #offsetAt(timeMs: number): Promise<number> {
+    const first = await this.#firstEntry({});
+    if (first === undefined || first.time.getTime() >= timeMs) return 0;
+    const { dataEnd } = await this.#client.end({ ...this.#call, linearizable: false });
+    return (await this.#firstEntry({ since: timeMs }))?.offset ?? dataEnd;
+  }
+
+  async #firstEntry(start: Pick<ReadOptions, 'since'>): Promise<Entry | undefined> {
+    const { signal } = this.#call;
+    for await (const entry of this.#client.read({ ...start, limit: 1, signal })) return entry;
+    return undefined;
   }
 
   /** Entries that would scroll out of the page before it is drawn are not read, so the tail never falls behind. */

@@ -2,9 +2,11 @@
 import type { VNode } from 'preact';
 import { formatSize, shardText } from '../../common/wording.js';
 import type { LogRow } from '../backend/console-messages.js';
+import { visibleName } from './data-formats.js';
 import { absent, duration } from './display-units.js';
 import { linkTo } from './page-address.js';
 import { retentionSummary } from './reclaiming.js';
+import { useQuery } from './server-link.js';
 import { commandLine, withTarget } from './target-commands.js';
 import type { Tone } from './widgets.js';
 import { Badge } from './widgets.js';
@@ -96,6 +98,51 @@ function SpaceTable({ logs }: { logs: readonly LogRow[] }): VNode {
   );
 }
 
+function ConsumerTable(): VNode {
+  const { rows = [], unchecked = [], count = 0 } = useQuery('consumers', {}).value ?? {};
+  return (
+    <>
+      {rows.length > 0 && (
+        <section class="card">
+          <table aria-label="Consumers">
+            <thead>
+              <tr>
+                <th>Consumer</th>
+                <th>Log</th>
+                <th class="number">Offset</th>
+                <th class="number">Lag</th>
+                <th class="number">Oldest wait</th>
+              </tr>
+            </thead>
+            <tbody>
+              {rows.map(({ log, name, offset, lagBytes, oldestWaitMs }) => (
+                <tr key={`${log ?? ''} ${name}`}>
+                  <td class="name">{visibleName(name)}</td>
+                  <td>{logTitle(log ?? '')}</td>
+                  <td class="number mono">{offset}</td>
+                  <td class="number">{formatSize(lagBytes)}</td>
+                  <td class="number">{lagBytes === 0 ? absent : duration(oldestWaitMs)}</td>
+                </tr>
+              ))}
+            </tbody>
+          </table>
+        </section>
+      )}
+      {count > rows.length && (
+        <p class="muted">
+          <code>{commandLine('cursors')}</code> lists all {count} consumers.
+        </p>
+      )}
+      {unchecked.length > 0 && (
+        <p class="muted">
+          The consumers of these logs are unknown:{' '}
+          {unchecked.map((log) => logTitle(log ?? '')).join(', ')}.
+        </p>
+      )}
+    </>
+  );
+}
+
 export function LogsPage({ logs }: { logs: readonly LogRow[] }): VNode {
   return (
     <>
@@ -139,6 +186,7 @@ export function LogsPage({ logs }: { logs: readonly LogRow[] }): VNode {
           </tbody>
         </table>
       </section>
+      <ConsumerTable />
       {logs.some(({ space }) => space !== undefined) && <SpaceTable logs={logs} />}
       {logs.every(({ name }) => name === '') && (
         <p class="muted">

@@ -5,6 +5,7 @@ import { formatSize } from '../../common/wording.js';
 import type { CursorRow } from '../backend/console-messages.js';
 import { visible } from './data-formats.js';
 import type { Loading } from './server-link.js';
+import { absent, duration } from './display-units.js';
 
 interface Parent {
   readonly children?: ComponentChildren;
@@ -114,14 +115,18 @@ export function Cursors({
             <th>{title}</th>
             <th class="number">Offset</th>
             <th class="number">Lag</th>
+            {rows[0]?.oldestWaitMs !== undefined && <th class="number">Oldest wait</th>}
           </tr>
         </thead>
         <tbody>
-          {rows.map(({ name, offset, lagBytes }) => (
+          {rows.map(({ name, offset, lagBytes, oldestWaitMs }) => (
             <tr key={name}>
               <td class="name">{visible(name)}</td>
               <td class="number mono">{offset}</td>
               <td class="number">{formatSize(lagBytes)}</td>
+              {oldestWaitMs !== undefined && (
+                <td class="number">{lagBytes === 0 ? absent : duration(oldestWaitMs)}</td>
+              )}
             </tr>
           ))}
         </tbody>

@@ -2,7 +2,7 @@
 import { checkEntries, encodeEntries } from '../../proto/entries.js';
 import { assert, LogLogError } from '../../proto/errors.js';
 import { entryLengthBytes } from '../../proto/limits.js';
-import { referenceCursors } from '../../proto/protective-cursors.js';
+import { isProtected, referenceCursors } from '../../proto/protective-cursors.js';
 import { asCount, asList, asText } from '../disk/json-file.js';
 
 /** Offsets by name, in the order in which the names came into the log. */
@@ -51,4 +51,12 @@ export function cursorsFromJson(value: unknown): Cursors {
       return [asText(name, "a cursor's name"), asCount(offset, "a cursor's offset")];
     }),
   );
+}
+
+/** The cursors that retention considers. A consumer that has read every entry needs nothing of the log. */
+export function holdingCursors(state: {
+  readonly cursors: Cursors;
+  readonly dataEnd: number;
+}): (readonly [name: string, offset: number])[] {
+  return [...state.cursors].filter(([name, offset]) => offset < state.dataEnd || isProtected(name));
 }

@@ -15,8 +15,15 @@ import type { Readers } from './read/readers.js';
 import type { StagingPool } from './write/staging-pool.js';
 import type { SpaceUsage } from './space/space-usage.js';
 import type { Store } from './store.js';
+import type { CursorLag } from '../../proto/cursor-lag.js';
+import { isConsumerCursor } from '../../proto/protective-cursors.js';
+import type { CursorLags } from './read/cursor-lags.js';
+
+/** The consumers of one log that have series: those that are furthest behind. */
+const cursorSeriesMax = 20;
 
 interface Parts {
+  readonly cursorLags: CursorLags;
   readonly clock: Clock;
   readonly members: Members;
   readonly raft: { readonly state: RaftState };
@@ -44,6 +51,7 @@ export function exportReplica(metrics: Metrics, parts: Parts): void {
   exportDisk(metrics, parts);
   exportArchive(metrics, parts);
   exportSpace(metrics, parts);
+  exportCursors(metrics, parts);
   const { pool, readers } = parts;
   const gauge = (name: string, help: string, read: () => number) =>
     metrics.gauge({ name, help }, read);
@@ -144,6 +152,25 @@ function exportSpace(metrics: Metrics, { usage }: Parts): void {
     '1 while anything but keepHistory prevents reclaiming',
     () => usage.status && Number(usage.unwantedHold !== undefined),
   );
+}
+
+function exportCursors(metrics: Metrics, { raft, store, cursorLags }: Parts): void {
+  const gauge = (name: string, what: string, valueOf: (lag: CursorLag) => number): void =>
+    metrics.gauge(
+      { name: `cursor_${name}`, help: `${what}, reported by the leader.`, label: 'cursor' },
+      async () => {
+        if (raft.state.role.type !== 'leader') return new Map<string, number>();
+        const furthestBehind = [...store.committed.cursors]
+          .map(([name, offset]) => ({ name, offset }))
+          .filter((cursor) => isConsumerCursor(cursor.name))
+          .sort((one, other) => one.offset - other.offset)
+          .slice(0, cursorSeriesMax);
+        const lags = await cursorLags.measure(furthestBehind);
+        return new Map(lags.map((lag) => [lag.name, valueOf(lag)]));
+      },
+    );
+  gauge('lag_bytes', 'Length of the log that a consumer has not read', (lag) => lag.lagBytes);
+  gauge('oldest_wait_seconds', 'Age of the first unread entry', (lag) => lag.oldestWaitMs / 1000);
 }
 
 function exportDisk(metrics: Metrics, { clock, store, orderer }: Parts): void {

@@ -16,7 +16,7 @@ export const streamsCursor: string = `machine/${machineName}`;
 
 /** Linearizable. A replica saves its cursor before its first command, and so does `enableTiering`. */
 export async function hasStreams(client: Client, limits: CallOptions = {}): Promise<boolean> {
-  const cursors = await client.cursors(limits);
+  const cursors = await client[internal].positions(limits);
   if (cursors.some(({ name }) => name === streamsCursor || referenceCursors.test(name)))
     return true;
   return (await client.cursor(tombstoneOf(streamsCursor)).position(limits)) !== undefined;

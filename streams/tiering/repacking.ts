@@ -68,7 +68,7 @@ export class Repacking {
     const { client, machine } = this.#parts;
     const nodes = (await client.status()).nodes.filter((node) => node.reachable);
     const expired = Math.max(0, ...nodes.map(({ archive }) => archive?.expiredOffset ?? 0));
-    const cursors = await client.cursors();
+    const cursors = await client[internal].positions();
     const machines = cursors.filter(({ name }) => machineCursors.test(name));
     return {
       firstOffset: Math.max(0, ...nodes.map(({ firstOffset }) => firstOffset)),

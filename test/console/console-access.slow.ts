@@ -131,6 +131,7 @@ t.test('entries and cursors require the read permission on their log', async (t)
   for (const name of ['orders', 'payroll']) {
     await client.logs.create(name);
     offsets.set(name, (await client.log(name).append('entry')).offset);
+    await client.log(name).cursor('mailer').save(0);
   }
   for (const [name, readable] of [
     ['reader', ''],
@@ -140,6 +141,9 @@ t.test('entries and cursors require the read permission on their log', async (t)
   ] as const) {
     for (const identity of [{ ca, token: name }, await certificateOf(name)]) {
       const socket = await ConsoleSocket.open(t, url, identity);
+      const listed = socket.ask('consumers', {}).then(({ rows }) => rows.map(({ log }) => log));
+      if (name === 'chat') await t.rejects(listed, denied);
+      else t.same(await listed, readable ? [readable] : [], `consumers for ${name}`);
       for (const [log, offset] of offsets) {
         const outcomes = await Promise.allSettled([
           socket.ask('entries', { log }),

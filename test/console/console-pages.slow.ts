@@ -110,6 +110,9 @@ t.test('the console of a development cluster', { skip }, async (t) => {
     await page.getByRole('link', { name: 'Hex' }).click();
     await page.reload();
     t.match(await page.locator('aside pre').textContent(), /^000000 {2}3c 73 63/);
+    await page.keyboard.press('2');
+    await page.getByLabel('Consumers').getByText(markup).waitFor();
+    await page.goBack();
   });
 
   await t.test('shows where the bytes are', async (t) => {

@@ -116,7 +116,8 @@ async function follow(t: Test, name: string, ...packages: string[]): Promise<voi
       const file = /^(?:\/\/|<!--) (\w+\.\w+)/.exec(block)?.[1];
       if (file !== undefined) await writeFile(join(directory, file), block);
       else if (language === 'console') await enterAll(t, terminal, block);
-      else if (language === 'js') t.equal(name, 'log.md', 'only a guide has other programs');
+      else if (language === 'js' || language === 'sql')
+        t.equal(name, 'log.md', 'only a guide has other programs');
       else if (language !== 'text') t.match(block, 'npm install', 'installPacked has done this');
       else if (tab === undefined) t.pass('the browser', { skip: withoutBrowser });
       else await checkTab(t, tab, prose, block);

@@ -2,6 +2,7 @@
 import { accessMutations } from './access-mutants.js';
 import { clientMutations } from './client-mutants.js';
 import { connectionMutations } from './connection-mutants.js';
+import { consumerMutations } from './consumer-mutants.js';
 import { embeddingMutations } from './embedding-mutants.js';
 import { groupMutations } from './group-mutants.js';
 import { healthMutations } from './health-mutants.js';
@@ -137,6 +138,16 @@ export const areas: readonly Area[] = [
       'simulation/replica',
       'server/repair/tampering.test.js',
       'client/reader.test.js',
+    ],
+  },
+  {
+    name: 'consumers',
+    mutations: consumerMutations,
+    isCore: false,
+    tests: [
+      'client/consumer.test.js',
+      'server/replica/age-limit.test.js',
+      'client/read-options.test.js',
     ],
   },
   {

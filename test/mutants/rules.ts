@@ -145,6 +145,9 @@ export const rules = {
   'a version names one write': 'also after a restore, so that `expect` detects every change',
   'a watch never goes back': 'and always reaches the latest state of its keys',
   'an update is atomic': 'keeps the expiry, and keeps its place among the calls on its key',
+  'a consumer misses nothing':
+    'after a failure, a restore or a trim, and an idle one writes nothing',
+  'a read begins where it is told': 'by time or by count, and transfers little else',
   'clients keep order': 'each entry once, under one sequence, to the current leader',
 } as const;
 

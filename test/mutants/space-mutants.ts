@@ -40,7 +40,7 @@ export const spaceMutations: readonly Mutation[] = [
   breaks(safe, 'machine-skips-gap', 'lets a replica pass over reclaimed commands', [
     'options[withoutGaps] !== true',
     'true',
-    'pagesOf',
+    'openFeed',
   ]),
   breaks(safe, 'reader-overtaken', 'deletes the segments that a reader is reading', [
     'return isPeerBehind || positions.isAnyBetween(log.firstOffset, offset);',

@@ -11,7 +11,7 @@ import { LocalPart } from '../../archive/local-part.js';
 import { readRun } from '../../archive/verified-run.js';
 import type { EncodedBase } from '../../log/base.js';
 import { encodeBase } from '../../log/base.js';
-import { checkUnreferenced, isProtected } from '../../log/cursors.js';
+import { checkUnreferenced, holdingCursors, isProtected } from '../../log/cursors.js';
 import type { RemovalRequest } from '../space/removal-checks.js';
 import { assertRemovable } from '../space/removal-checks.js';
 import type { LeaderContext } from './archive-context.js';
@@ -188,8 +188,9 @@ export class ArchiveRemoval {
     if (uploader === undefined || this.#isTrimming || this.#uploads.isUnsettled) return undefined;
     await this.#expiry.update(uploader);
     await this.#cursorExpiry.update(uploader);
-    const { cursors, firstOffset } = this.#context.store.tip;
-    const limits = [...cursors].map(([name, offset]) =>
+    const { tip } = this.#context.store;
+    const { firstOffset } = tip;
+    const limits = holdingCursors(tip).map(([name, offset]) =>
       isProtected(name) ? offset : Math.max(offset, this.#cursorExpiry.offset),
     );
     const allowed = Math.min(this.#expiry.offset, ...limits);
@@ -203,7 +204,7 @@ export class ArchiveRemoval {
   }
 
   #cursorsBefore(before: number): string[] {
-    const { cursors } = this.#context.store.tip;
-    return [...cursors].filter(([, offset]) => offset < before).map(([name]) => name);
+    const cursors = holdingCursors(this.#context.store.tip);
+    return cursors.filter(([, offset]) => offset < before).map(([name]) => name);
   }
 }

@@ -17,7 +17,7 @@ import type { ColdCache } from '../../archive/cold-cache.js';
 import { ColdReader } from '../../archive/cold-reader.js';
 import type { RunSource } from '../../archive/verified-run.js';
 import type { ArchiveState } from '../../log/archive-state.js';
-import { encodeBase, readBase } from '../../log/base.js';
+import { decodeBase, encodeBase, readBase } from '../../log/base.js';
 import { isLoss } from '../../log/corruption.js';
 import type { LogPage } from '../../log/recent.js';
 import { batchesOf } from '../../log/recent.js';
@@ -43,6 +43,8 @@ export class History {
   readonly #parts: HistoryParts;
   readonly #stopping = new AbortController();
   #cold: ColdReader | undefined;
+  /** The last result of `dataEndAt`. */
+  #trimmed = { offset: 0, dataEnd: 0 };
   /** Set from the first failed read of the archive until the next successful one. */
   #outage: { readonly sinceMs: number; hasWarned: boolean } | undefined;
 
@@ -115,6 +117,14 @@ export class History {
     if (local !== undefined) return local;
     const { bytes } = await this.#fromArchive(offset, ({ bucket }) => downloadBase(bucket, offset));
     return bytes;
+  }
+
+  /** The end of the last entry before `offset`, which is `firstOffset`; 0 if there was none. */
+  async dataEndAt(offset: number): Promise<number> {
+    if (this.#trimmed.offset === offset) return this.#trimmed.dataEnd;
+    const { dataEnd } = decodeBase(await this.base(offset), `the base at offset ${offset}`);
+    this.#trimmed = { offset, dataEnd };
+    return dataEnd;
   }
 
   expire(): void {

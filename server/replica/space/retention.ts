@@ -7,8 +7,9 @@ import type { Logger } from '../../../common/logger.js';
 import { decodeHeader } from '../../../proto/batch.js';
 import { assert } from '../../../proto/errors.js';
 import type { LogSettings } from '../../settings/log-settings.js';
-import { isProtected, machineCursors } from '../../log/cursors.js';
+import { holdingCursors, isProtected, machineCursors } from '../../log/cursors.js';
 import { apartMsMax } from '../cluster-clock.js';
+import type { AgeRoller } from './age-roller.js';
 import { reservedBytes } from './disk-quota.js';
 import type { Removal, RemovalPolicy } from './removal-loop.js';
 import type { RetentionLimits } from './retention-limits.js';
@@ -24,6 +25,7 @@ const waitMsMax = 600_000;
 export interface RetentionParts {
   readonly settings: Pick<LogSettings, 'retainBytes' | 'retainAgeMs' | 'retainFreeBytes'>;
   readonly limits: Pick<RetentionLimits, 'confirmed'>;
+  readonly roller: AgeRoller;
   readonly clock: Clock;
   /** By the clocks of the cluster, like the time of an entry. */
   readonly nowMs: () => number;
@@ -80,6 +82,11 @@ export class Retention implements RemovalPolicy {
     if (due === undefined) return undefined;
     const isAllowed = (): boolean => !this.#isProtected(due.before);
     return { ...due, by: 'retention', isAllowed, onCommitted: () => this.#report(due) };
+  }
+
+  async prepare(): Promise<boolean> {
+    await this.#parts.roller.rollIfDue();
+    return false;
   }
 
   onPaused(): void {
@@ -147,7 +154,7 @@ export class Retention implements RemovalPolicy {
 
   #cursorsBefore(offset: number): (readonly [name: string, offset: number])[] {
     const { store, archiver } = this.#parts;
-    const cursors = [...store.tip.cursors].filter(([, position]) => position < offset);
+    const cursors = holdingCursors(store.tip).filter(([, position]) => position < offset);
     // Consumers can read evicted entries. A machine must be able to start while the archive is unavailable.
     return archiver.isEnabled ? cursors.filter(([name]) => machineCursors.test(name)) : cursors;
   }

@@ -16,7 +16,11 @@ import type { Batch, KeyHash } from '../../../proto/batch.js';
 import { batchEnd, noKey, sumsOf } from '../../../proto/batch.js';
 import { encodeEntries } from '../../../proto/entries.js';
 import { LogLogError, withOutcome } from '../../../proto/errors.js';
-import { tombstoneOf, tombstoneOffset } from '../../../proto/protective-cursors.js';
+import {
+  isConsumerCursor,
+  tombstoneOf,
+  tombstoneOffset,
+} from '../../../proto/protective-cursors.js';
 import { cursorsMax, headerBytes } from '../../../proto/limits.js';
 import type { WriteHello } from '../../../proto/service.js';
 import type { Producer, ProducerBatch } from '../../log/producers.js';
@@ -88,6 +92,8 @@ export class Orderer {
   /** Rejections that wait for a ReadIndex round. */
   #confirming = 0;
   #stalled: string | null = null;
+  /** While the log ends with this chain value, it has only saves of cursors from this offset on. */
+  #cursorRun = { from: 0, endChain: '' };
   readonly #onRoom = new Set<() => void>();
 
   constructor(parts: {
@@ -224,7 +230,14 @@ export class Orderer {
     if (offset === undefined && cursors.has(name) && machineCursors.test(name)) {
       this.#driver.proposeOwn('cursor', cursorBody(tombstoneOf(name), tombstoneOffset));
     }
-    await this.#commitOwn('cursor', cursorBody(name, offset));
+    const from = this.#cursorRun.endChain === this.#store.tip.endChain ? this.#cursorRun.from : end;
+    const saved = cursors.get(name) ?? -1;
+    // Each save moves the end of the log, so a consumer that saves the end would never come to rest.
+    const passesOnlySaves = offset !== undefined && from <= saved && saved <= offset;
+    if (passesOnlySaves && isConsumerCursor(name)) return this.#confirm();
+    const committed = this.#commitOwn('cursor', cursorBody(name, offset));
+    this.#cursorRun = { from, endChain: this.#store.tip.endChain };
+    await committed;
   }
 
   /**

@@ -123,6 +123,16 @@ export const uses: Readonly<Record<string, Recipe['use']>> = {
   'log.md: balances.mjs': excluded(
     'needs the events of deposit.mjs; manual/tutorial.slow.ts runs both',
   ),
+  'log.md: receipts.mjs': excluded(
+    'needs the events of deposit.mjs; manual/tutorial.slow.ts runs both',
+  ),
+  'log.md: history.mjs': excluded(
+    'needs the events of deposit.mjs; manual/tutorial.slow.ts runs both',
+  ),
+  'log.md: mailer.mjs': excluded('needs a module of the user; embed/consumers.slow.ts runs it'),
+  'log.md: projection.mjs': excluded(
+    'needs PostgreSQL; third-party/libraries/event-log.slow.ts runs it',
+  ),
   'tutorial.md: notes.mjs': { kind: 'script', output: 'hello\n' },
   'tutorial.md: app.mjs': page(/^200 please log in\n$/),
   'tutorial.md: worker.mjs': excluded(

@@ -262,6 +262,16 @@ const remedies: Readonly<Record<string, Remedy>> = {
     await untilMetric(site, ['n1'], metric, (value) => value === 0);
   },
 
+  async LogLogConsumerBehind(t, metric) {
+    const { site } = await startWithStreams(t);
+    const consume = 'loglog tail --log orders --cursor mailer';
+    await site.run(`loglog logs create orders && ${consume} && loglog append --log orders one`);
+    await untilMetric(site, ['n1'], metric, (seconds) => seconds > 1);
+    t.match(await site.run('loglog cursors'), /^mailer +orders /m);
+    await site.run(consume);
+    await t.resolves(untilMetric(site, ['n1'], metric, (seconds) => seconds === 0));
+  },
+
   async LogLogGroupBehind(t, metric) {
     const { site, streams } = await startWithStreams(t);
     const options = { prefix: 'orders/' };

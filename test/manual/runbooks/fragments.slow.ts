@@ -81,18 +81,6 @@ t.test('streams and consumer groups', async (t) => {
   t.strictSame(result, [0, steps.map(([, output]) => output).join('')]);
 });
 
-t.test('exactly-once processing', async (t) => {
-  const database = `
-    const log = client.log((await client.logs.create('events')).name);
-    const { end } = await log.append('one');
-    await log.append('two');
-    const [from, { lineage }] = [end, await log.end()];
-    const database = { transaction: (work) => work({ savePosition: () => close().then(() => process.exit()) }) };
-    const handle = (_transaction, data) => console.log(String(data));`;
-  const code = fragment('recipes.md: Exactly-once processing');
-  t.strictSame(await run(t, withStreams, database, code), [0, 'two\n']);
-});
-
 t.test('the official client of streams', async (t) => {
   await using loglog = await open({ temporary: true, handleSignals: false });
   const port = await serveHttp(t, loglog.streams.handler());

@@ -42,7 +42,8 @@ t.test('read cannot remove or advance a protective cursor', async (t) => {
   await machine.submit('5');
   await machine.snapshot();
   await writer.cursor('archive/streams').save(0);
-  const before = await reader.cursors();
+  const positions = async () => (await reader.cursors()).map(({ name, offset }) => [name, offset]);
+  const before = await positions();
   t.ok(((await cursor.position()) ?? 0) > 0, 'a machine advances its cursor');
 
   const { end } = await reader.end();
@@ -52,7 +53,7 @@ t.test('read cannot remove or advance a protective cursor', async (t) => {
     await t.rejects(reader.cursor(name).save(end), denied, `advancing ${name}`);
   }
   await cursor.save(0);
-  t.strictSame(await reader.cursors(), before, 'a late first save changes nothing');
+  t.strictSame(await positions(), before, 'a late first save changes nothing');
 
   await reader.cursor('billing').save(end);
   await reader.cursor('billing').remove();

@@ -20,10 +20,14 @@ t.test('a cursor survives leaders, restarts and trims until it is removed', asyn
   });
   for (const node of cluster.nodes) node.crash();
   await clock.run(Promise.all(cluster.nodes.map((node) => node.start())));
-  t.same(await clock.run(client.cursors()), [
-    { name: 'billing', offset: 8 },
-    { name: 'payments', offset: end },
-  ]);
+  const cursors = await clock.run(client.cursors());
+  t.same(
+    cursors.map(({ name, offset }) => ({ name, offset })),
+    [
+      { name: 'billing', offset: 8 },
+      { name: 'payments', offset: end },
+    ],
+  );
   await clock.run(client.cursor('billing').remove());
   t.equal(await clock.run(client.cursor('billing').position()), undefined);
   t.equal(await clock.run(client.cursor('payments').position()), end);

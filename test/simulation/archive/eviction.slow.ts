@@ -215,7 +215,7 @@ for (const [name, isEvicted, isTrimmedLater] of [
     const isHeld = (await site.status()).firstOffset === 0;
     t.equal(isHeld, !isTrimmedLater, 'the restore points before the removal need the entries');
     await site.pass(20_000);
-    t.strictSame(await site.read(), site.offsets.slice(21));
+    t.strictSame(await site.read(), []);
   });
 }
 

@@ -80,6 +80,9 @@ t.test('a machine that starts while a trim is being prepared keeps its entries',
   let reads = 0;
   let saving: Promise<void> | undefined;
   await clock.pass(5000);
+  // The base at the latest roll is in memory, so this entry causes a later roll.
+  await clock.run(append(cluster, client, 1));
+  await clock.pass(2000);
   // The leader reads the segments to compute the base. Their ages come from the cache.
   node.diskDelayMs = (operation) => {
     if (operation !== 'read') return 0;
@@ -176,7 +179,7 @@ t.test('entries are removed when the newest of their segment is too old', async 
   t.equal(await countKept(), 10);
   t.match(removals, [/^the newest of them is from .*, and retainAgeMs is 60000$/]);
   await clock.pass(120_000);
-  t.ok((await countKept()) > 0, 'the newest segment stays');
+  t.equal(await countKept(), 0, 'also those of a segment that never became full');
   await cluster.close();
 });
 
@@ -231,7 +234,7 @@ t.test('retention by age resumes after the clock was a year ahead, across restar
   node.crash();
   await clock.run(node.start());
   await clock.pass(20_000);
-  t.equal((await clock.run(collect(client.read()))).length, 2, 'only the newest segment is left');
+  t.equal((await clock.run(collect(client.read()))).length, 0);
   await cluster.close();
 });
 

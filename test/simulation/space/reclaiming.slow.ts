@@ -139,11 +139,12 @@ for (const size of [1, 3]) {
         (await admin.cursors()).filter((cursor) => cursor.offset < trimOffset),
         [],
       );
-      const cursors = await admin.cursors();
+      const positions = async () => (await admin.cursors()).map(({ offset }) => offset);
+      const cursors = await positions();
       await put(small.on(), 'later', KiB);
       t.same(await admin[internal].reclaim({}), reply);
       await cluster.sleep(60_000);
-      t.same(await admin.cursors(), cursors, 'one snapshot is enough');
+      t.same(await positions(), cursors, 'one snapshot is enough');
       t.same(await ownEntries(small), ['mine'], 'only a trim deletes the entry');
 
       await admin.trim(trimOffset);

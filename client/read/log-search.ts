@@ -1,0 +1,118 @@
+/** Finds where a read with `since` or `last` begins, with a few small requests however long the log is. */
+import type { Batch } from '../../proto/batch.js';
+import { batchEnd, pointAfter } from '../../proto/batch.js';
+import type { ChainPoint } from '../../proto/chain-point.js';
+import type { Entry } from '../../proto/entries.js';
+import { entriesOf } from '../../proto/entries.js';
+import { asLogLogError } from '../../proto/errors.js';
+import type { EndReply } from '../../proto/service.js';
+import type { LogBounds, ReadableEnd, Route } from '../calls.js';
+import type { ClusterView } from '../cluster-view.js';
+import { HistoryGuard } from './history-guard.js';
+import { readPage, verifyPage } from './pages.js';
+
+/** The backward search doubles its step between these sizes. */
+const stepBytesMin = 16 * 2 ** 10;
+const stepBytesMax = 2 ** 20;
+
+/** How long a lagging node may wait for a batch before the request is repeated. */
+const lagWaitMs = 1000;
+
+export interface LogSearchParts {
+  readonly cluster: ClusterView;
+  readonly bounds: LogBounds;
+  readonly route: Route;
+  /** The search covers the log up to this end, and fails with HISTORY_CHANGED in another lineage. */
+  readonly known: ReadableEnd & Partial<Pick<EndReply, 'dataEnd'>>;
+  readonly signal: AbortSignal;
+}
+
+export class LogSearch {
+  readonly #parts: LogSearchParts;
+  readonly #history: HistoryGuard;
+  /** No entry lies at or after this offset. */
+  readonly #dataEnd: number;
+  /** The start of the log, as far as the requests have revealed it. */
+  #firstOffset = 0;
+
+  constructor(parts: LogSearchParts) {
+    const { lineage, dataEnd, end } = parts.known;
+    this.#parts = parts;
+    this.#history = new HistoryGuard(lineage);
+    this.#dataEnd = dataEnd ?? end;
+  }
+
+  /** Returns the first retained offset. */
+  async start(): Promise<number> {
+    if (this.#parts.known.end > 0) await this.#batchesAt(0, 1);
+    return this.#firstOffset;
+  }
+
+  /** Returns the offset before which all entries are older than `timeMs`. Time never goes back in a log. */
+  async since(timeMs: number): Promise<number> {
+    let [low, high] = [0, this.#dataEnd];
+    while (low < high) {
+      const [batch] = await this.#batchesAt(Math.floor((low + high) / 2), 1);
+      if (batch === undefined) low = this.#firstOffset;
+      else if (batch.header.timeMs < timeMs) low = batchEnd(batch.header);
+      else high = batch.header.offset;
+    }
+    return low;
+  }
+
+  /** Returns the offset of the first of the last `count` counted entries before `to`, or the start of the log. */
+  async last(count: number, to: number, isCounted: (entry: Entry) => boolean): Promise<number> {
+    let missing = count;
+    let before = Math.min(to, this.#dataEnd);
+    let stepBytes = stepBytesMin;
+    while (before > this.#firstOffset) {
+      const batches = await this.#batchesBetween(before - stepBytes, before);
+      for (const batch of batches.toReversed()) {
+        const entries = batch.header.kind === 'data' ? [...entriesOf(batch)] : [];
+        const counted = entries.filter((entry) => entry.offset < to && isCounted(entry));
+        const found = counted.at(-missing);
+        if (found !== undefined) return found.offset;
+        missing -= counted.length;
+        before = batch.header.offset;
+      }
+      stepBytes = Math.min(2 * stepBytes, stepBytesMax);
+    }
+    return this.#firstOffset;
+  }
+
+  /** Returns a point that identifies the history before `offset`; undefined if none of that is retained. */
+  async pointAt(offset: number): Promise<ChainPoint | undefined> {
+    const [batch] = offset > this.#firstOffset ? await this.#batchesAt(offset - 1, 1) : [];
+    return batch && pointAfter(batch.header);
+  }
+
+  /** Returns the retained batches that overlap the range. */
+  async #batchesBetween(from: number, to: number): Promise<Batch[]> {
+    const pages: Batch[][] = [];
+    for (let offset = Math.max(from, this.#firstOffset); offset < to;) {
+      const page = await this.#batchesAt(offset, to - offset);
+      const last = page.at(-1);
+      offset = last === undefined ? this.#firstOffset : batchEnd(last.header);
+      pages.push(page);
+    }
+    return pages.flat();
+  }
+
+  /** Returns the batches of one page at a committed offset, or none if the offset is trimmed. */
+  async #batchesAt(offset: number, limit: number): Promise<Batch[]> {
+    const { cluster, bounds, route, signal } = this.#parts;
+    const request = { offset, limit, waitMs: lagWaitMs, isLookup: true };
+    try {
+      for (;;) {
+        const page = await readPage(cluster, bounds, request, route, signal);
+        this.#history.checkRequired(page.lineage, offset);
+        if (page.batches.length > 0) return verifyPage(page, offset);
+      }
+    } catch (error) {
+      const { code, firstOffset } = asLogLogError(error);
+      if (code !== 'OFFSET_TRIMMED' || firstOffset === undefined) throw error;
+      this.#firstOffset = Math.max(this.#firstOffset, firstOffset);
+      return [];
+    }
+  }
+}

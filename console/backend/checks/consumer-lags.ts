@@ -1,0 +1,34 @@
+/** The consumers of several logs, for `loglog status`, `loglog cursors` and the console. Lag is never a problem. */
+import type { Client } from '../../../client/client.js';
+import { asLogLogError } from '../../../proto/errors.js';
+import { isConsumerCursor } from '../../../proto/protective-cursors.js';
+import type { ConsumerRow, Consumers } from '../console-messages.js';
+
+/** Failures that mean that a log is not the caller's concern. */
+const omittedCodes: ReadonlySet<string> = new Set(['PERMISSION_DENIED', 'UNKNOWN_LOG']);
+
+/** Lists the consumers, with the longest wait first. In `logs`, null is the default log. Never rejects. */
+export async function consumersIn(
+  client: Client,
+  logs: readonly (string | null)[],
+  timeoutMs: number,
+): Promise<Consumers> {
+  const unchecked: (string | null)[] = [];
+  const rowsOf = async (log: string | null): Promise<ConsumerRow[]> => {
+    try {
+      const cursors = await (log === null ? client : client.log(log)).cursors({ timeoutMs });
+      return cursors.filter(({ name }) => isConsumerCursor(name)).map((each) => ({ log, ...each }));
+    } catch (error) {
+      if (!omittedCodes.has(asLogLogError(error).code)) unchecked.push(log);
+      return [];
+    }
+  };
+  const rows = (await Promise.all(logs.map(rowsOf))).flat();
+  return { rows: rows.sort((one, other) => other.oldestWaitMs - one.oldestWaitMs), unchecked };
+}
+
+/** The names of the logs that the caller may see. It needs no quorum, and is empty for nodes without named logs. */
+export async function namedLogsOf(client: Client, timeoutMs: number): Promise<string[]> {
+  const listed = await client.logs.list({ linearizable: false, timeoutMs }).catch(() => undefined);
+  return listed?.logs.map(({ name }) => name) ?? [];
+}

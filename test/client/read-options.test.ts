@@ -1,0 +1,165 @@
+/** Where a read begins and ends, and how much it transfers. */
+import t from 'tap';
+import type { ReadOptions } from '../../client/read/read-options.js';
+import type { Entry } from '../../proto/entries.js';
+import { fc, runs } from '../support/seeds.js';
+import { EventSite, record } from './event-site.js';
+import { collect } from './helpers.js';
+
+/** Appends batches of mixed sizes, with records, saves of cursors and equal times among them. */
+async function fill(site: EventSite): Promise<void> {
+  const below = (count: number): number => Math.floor(site.cluster.random.fraction() * count);
+  const text = (): string =>
+    below(4) === 0 ? record : 'x'.repeat(below(12) === 0 ? 20_000 : below(300));
+  for (let batch = 0; batch < 100; batch += 1) {
+    await site.run(site.log.append(Array.from({ length: 1 + below(5) }, text)));
+    if (below(4) === 0) await site.run(site.log.cursor('other').save(await site.end()));
+    if (below(3) === 0) await site.pass(below(100));
+  }
+}
+
+function expected(all: readonly Entry[], options: ReadOptions): number[] {
+  const { from = 0, since = 0, last = Infinity, to = Infinity, limit, records } = options;
+  return all
+    .filter(({ data }) => records !== 'hide' || data.toString() !== record)
+    .filter(
+      ({ offset, time }) => offset >= Number(from) && offset < to && Number(time) >= Number(since),
+    )
+    .slice(-last)
+    .slice(0, limit)
+    .map(({ offset }) => offset);
+}
+
+function anyOptions(all: readonly Entry[]): fc.Arbitrary<ReadOptions> {
+  const near = (values: number[]) =>
+    fc.tuple(fc.constantFrom(...values), fc.integer({ min: -1, max: 1 })).map(([a, b]) => a + b);
+  const offset = near(all.map((entry) => entry.offset));
+  const time = near(all.map((entry) => entry.time.getTime()));
+  const count = fc.oneof(fc.integer({ min: 1, max: 8 }), fc.integer({ min: 1, max: 400 }));
+  const start = fc.oneof(
+    fc.constant({}),
+    fc.record({ from: offset }),
+    fc.record({ last: count }),
+    fc.record({
+      since: fc.oneof(
+        time,
+        time.map((ms) => new Date(ms)),
+        fc.constantFrom(0, 2 ** 50),
+      ),
+    }),
+  );
+  const rest = fc.record({
+    to: fc.option(fc.oneof(offset, offset, fc.constantFrom(0, 2 ** 40)), {
+      nil: undefined,
+      freq: 2,
+    }),
+    limit: fc.option(count, { nil: undefined, freq: 2 }),
+    records: fc.constantFrom('raw' as const, 'hide' as const),
+    pageBytes: fc.constantFrom(undefined, 5000),
+    follow: fc.boolean(),
+  });
+  return fc.tuple(start, rest).map(([one, other]) => ({ ...one, ...other }));
+}
+
+async function offsetsOf(site: EventSite, options: ReadOptions): Promise<number[]> {
+  const caughtUp = new AbortController();
+  const entries = site.log.read({
+    ...options,
+    signal: caughtUp.signal,
+    onCaughtUp: () => caughtUp.abort(),
+  });
+  return (await site.run(collect(entries))).map(({ offset }) => offset);
+}
+
+for (const kind of ['named', 'trimmed', 'archived'] as const) {
+  t.test(`every combination of options agrees with an array: ${kind} log`, async (t) => {
+    const node = kind === 'archived' ? { archive: 's3://bucket', retainBytes: 2 ** 17 } : {};
+    const site = await EventSite.start(t, { size: kind === 'named' ? 3 : 1, node });
+    if (kind === 'named') site.log = site.log.log((await site.run(site.log.logs.create('a'))).name);
+    await fill(site);
+    if (kind === 'trimmed') await site.run(site.log.trim((await site.end()) >> 1));
+    await site.pass(15_000);
+    const { firstOffset, archive } = await site.cluster.node('n1').status();
+    t.equal((archive?.localOffset ?? firstOffset) > 0, kind !== 'named');
+    const all = await site.run(collect(site.log.read()));
+    const agrees = async (options: ReadOptions, hasCursor: boolean): Promise<boolean> => {
+      const cursor = hasCursor ? 'model' : undefined;
+      const found = await offsetsOf(site, { ...options, cursor });
+      if (found.join() !== expected(all, options).join()) return false;
+      if (cursor === undefined) return true;
+      const rest = await offsetsOf(site, { ...options, cursor, limit: undefined });
+      await site.run(site.log.cursor(cursor).remove());
+      return [...found, ...rest].join() === expected(all, { ...options, limit: undefined }).join();
+    };
+    const property = fc.asyncProperty(anyOptions(all), fc.boolean(), agrees);
+    await t.resolves(fc.assert(property, { numRuns: runs(80, 1500), endOnFailure: true }));
+  });
+}
+
+t.test('since and last work on an empty log, and then follow it', async (t) => {
+  const site = await EventSite.start(t);
+  const starts = [{ last: 5 }, { since: '1h' }, { since: '1970-01-01' }];
+  for (const start of starts) t.same(await site.texts(start), []);
+  const followers = starts.map((start) => site.follow(start));
+  await site.pass(100);
+  await site.append('a');
+  await site.pass(100);
+  for (const { seen } of followers) t.same(seen, ['a']);
+});
+
+t.test('contradictory and invalid options are refused', async (t) => {
+  const site = await EventSite.start(t);
+  const cases: [ReadOptions, RegExp][] = [
+    [{ from: 0, last: 1 }, /options from and last .* only one/],
+    [{ since: 0, last: 1, cursor: 'a' }, /options since and last/],
+    [{ since: new Date('never') }, /since of read must be a valid Date/],
+    [{ since: '2026-02-30' }, /since of read must be/],
+    [{ last: 0 }, /positive integer/],
+    [{ cursor: '' }, /1 to 256 bytes/],
+    [{ cursor: '\ud800' }, /well-formed/],
+    [{ cursor: 'machine/streams' }, /reserved/],
+    [{ cursor: 'archive/streams' }, /reserved/],
+    [{ cursor: 'a', from: 2 ** 40 }, /beyond the end/],
+  ];
+  for (const [options, message] of cases) await t.rejects(site.texts(options), { message });
+  t.same(await site.run(site.log.cursors()), []);
+});
+
+t.test('a short read transfers little more than its entries', async (t) => {
+  const site = await EventSite.start(t, { node: { segmentBytesMax: 2 ** 22 } });
+  const small = Array<string>(20).fill('x'.repeat(100));
+  for (let i = 0; i < 200; i += 1) await site.run(site.log.append(small));
+  const beforeLarge = await site.run(site.log.append('x'));
+  await site.append('y'.repeat(200_000));
+  for (let i = 0; i < 20; i += 1) await site.run(site.log.append(small));
+  const { service } = await site.cluster.leader();
+  const [tail, read] = [service.tail.bind(service), service.read.bind(service)];
+  let bytes = 0;
+  service.read = async (...call) => {
+    const page = await read(...call);
+    bytes += page.batches.length;
+    return page;
+  };
+  service.tail = (request, handlers) =>
+    tail(request, {
+      onClose: (error) => handlers.onClose(error),
+      onPage(page) {
+        bytes += page.batches.length;
+        handlers.onPage(page);
+      },
+    });
+  for (const options of [
+    { from: 5000, limit: 1 },
+    { from: 5000, to: 5300 },
+    { from: beforeLarge.offset, limit: 1 },
+    { from: beforeLarge.offset, to: beforeLarge.end },
+    { last: 20 },
+    { last: 20, to: 100_000 },
+    { since: 0, limit: 1 },
+  ]) {
+    bytes = 0;
+    t.not((await site.texts(options)).length, 0);
+    await site.pass(100);
+    t.ok(bytes > 0 && bytes < 64 * 1024, `${JSON.stringify(options)}: ${bytes} bytes`);
+  }
+});
