@@ -17,6 +17,7 @@ import {
 } from '../../shared/command-options.js';
 import { printLines, printResult } from '../../shared/output.js';
 import { withNamedTarget } from '../../shared/suggested-command.js';
+import { checkConsumers } from './status-consumers.js';
 import { problemIn, statusJson, statusLines } from './status-report.js';
 
 /** A node that takes longer to answer counts as unreachable. */
@@ -30,7 +31,7 @@ export function statusCommand(): Command {
     .addOption(logOption())
     .description(
       'Show the leader and the state of every node, and check the replicas, zones, archive and space of every ' +
-        'log, whether every shard serves its streams, and whether consumer groups have parked streams or missed data. Also shows job queues, held locks and the number of keys. Exits with status 3 if there is no leader, a node is unreachable, or a problem is found.',
+        'log, whether every shard serves its streams, and whether consumer groups have parked streams or missed data. Also shows the lag of consumers, job queues, held locks and the number of keys. Exits with status 3 if there is no leader, a node is unreachable, or a problem is found.',
     )
     .addOption(timeoutOption('each node', '3s'))
     .addHelpText('after', examples('loglog status', 'loglog status --json | jq .leader'))
@@ -46,10 +47,19 @@ export function statusCommand(): Command {
         problem = problemIn(status, logs);
         const upgradePending =
           options.log === undefined ? await checkUpgrade(client, status, timeoutMs) : null;
-        const lines = [...statusLines(status, logs), ...(upgradePending ? [upgradeNote] : [])];
+        const consumers = await checkConsumers(client, options.log, status, logs, timeoutMs);
+        const lines = [
+          ...statusLines(status, logs),
+          ...consumers.lines,
+          ...(upgradePending ? [upgradeNote] : []),
+        ];
         // printResult would escape the colors of the lines.
         if (options.json)
-          await printResult(options, { ...statusJson(status, logs), upgradePending });
+          await printResult(options, {
+            ...statusJson(status, logs),
+            consumers: consumers.rows,
+            upgradePending,
+          });
         else await printLines(...lines.map(withNamedTarget));
       });
       if (problem !== undefined) throw problem;

@@ -1,0 +1,116 @@
+/** `tail --cursor`, the lag of consumers, and pipelines that meet a signal or an outage. */
+import { once } from 'node:events';
+import type { Test } from 'tap';
+import t from 'tap';
+import { connect, open } from '../../index.js';
+import { collect, numbered, textsOf } from '../client/helpers.js';
+import { get, valuesOf } from '../server/observe/metrics.js';
+import { freePorts, until } from '../support/host-process.js';
+import { ProcessCluster } from '../support/process-cluster.js';
+import { temporaryDirectory } from '../support/temporary.js';
+import { linesOf, Shell } from './shell.js';
+
+t.setTimeout(300_000);
+
+const http = `127.0.0.1:${(await freePorts(1))[0]}`;
+const cluster = await ProcessCluster.start(t, 1, ['--http', http]);
+const addresses = cluster.nodes.map(({ address }) => address);
+const shell = new Shell(addresses);
+const client = await connect(addresses);
+t.teardown(() => client.close());
+await client.logs.create('orders');
+const orders = client.log('orders');
+
+function start(t: Test, ...args: string[]) {
+  const child = shell.start(args);
+  t.teardown(() => void child.kill('SIGKILL'));
+  child.stdin.on('error', () => {});
+  const ended = once(child, 'close').then(([status, signal]) => status ?? signal);
+  const command = { child, ended, stdout: '', stderr: '' };
+  for (const name of ['stdout', 'stderr'] as const)
+    child[name].on('data', (chunk: Buffer) => (command[name] += chunk.toString()));
+  return command;
+}
+
+t.test('tail --cursor resumes after a limit, a closed output and a signal', async (t) => {
+  const tail = ['tail', '--log', 'orders', '--cursor', 'export', '--last', '2'];
+  await orders.append(['a', 'b', 'c']);
+  t.same(await shell.lines(...tail, '--limit', '1'), ['b']);
+  const unread = start(t, ...tail);
+  unread.child.stdout.destroy();
+  t.equal(await unread.ended, 0);
+  const follower = start(t, ...tail, '--follow');
+  await until('the entry that was not written', () => follower.stdout === 'c\n');
+  follower.child.kill('SIGTERM');
+  t.same([await follower.ended, follower.stderr], ['SIGTERM', '']);
+  await orders.append(['d', 'e', 'f']);
+  t.same(await shell.lines(...tail), ['d', 'e', 'f']);
+});
+
+t.test('a dead consumer of a named log is visible, and changes no exit status', async (t) => {
+  await orders.append('x'.repeat(100_000));
+  const lagBytes = (await orders.cursors())[0]?.lagBytes;
+  for (const args of [['status'], ['status', '--log', 'orders'], ['cursors']]) {
+    t.match(String(await shell.output(args)), /^export +orders +\d+ +9\d.* KiB +\d/m);
+    t.match((await shell.json(...args)).consumers, [{ log: 'orders', name: 'export', lagBytes }]);
+  }
+  const { end } = await orders.end();
+  await Promise.all(Array.from({ length: 30 }, (_, i) => orders.cursor(`c${i}`).save(end)));
+  const { text } = await get(http, '/metrics');
+  const labels = '{cursor="export",log="orders"}';
+  const series = valuesOf(text, 'loglog_cursor_lag_bytes');
+  t.same([series.size, series.get(labels)], [20, lagBytes]);
+  t.ok(valuesOf(text, 'loglog_cursor_oldest_wait_seconds').get(labels));
+});
+
+t.test('after a signal, append has stored whole lines, and printed each offset', async (t) => {
+  for (const [signal, count] of [
+    ['SIGINT', 3],
+    ['SIGTERM', 200_000],
+  ] as const) {
+    const { end: from } = await client.end();
+    const append = start(t, 'append');
+    append.child.stdin.write(`${numbered(count).join('\n')}\nhalf a li`);
+    await once(append.child.stdout, 'data');
+    append.child.kill(signal);
+    t.equal(await append.ended, signal);
+    const stored = await collect(client.read({ from }));
+    t.ok(append.stdout === stored.map(({ offset }) => `${offset}\n`).join(''));
+    t.ok(textsOf(stored).join() === numbered(Math.max(3, stored.length)).join());
+    t.match(append.stderr, `line ${stored.length} of the input is the last`);
+  }
+});
+
+t.test('an outage is reported by append and by tail --follow', async (t) => {
+  const follower = start(t, 'tail', '--follow', '--last', '1');
+  const [failing, impatient] = [start(t, 'append', '--timeout', '4s'), start(t, 'append')];
+  for (const { child } of [failing, impatient]) child.stdin.write('one\n');
+  await until('the commands', () => [follower, failing, impatient].every(({ stdout }) => stdout));
+  await cluster.killNodes(['n1']);
+  for (const { child } of [failing, impatient]) child.stdin.write('two\n');
+  t.equal(await failing.ended, 4, 'without further input');
+  t.match(failing.stderr, /^error: DEADLINE .*; line 1 of the input is the last/);
+  await until('a second signal', () => !impatient.child.kill('SIGINT'));
+  t.equal(await impatient.ended, 'SIGINT');
+  t.match(impatient.stderr, /^warning: ending at once/);
+  await until('the warning', () => follower.stderr);
+  await cluster.restart('n1');
+  await client.append('back');
+  await until(
+    'reading',
+    () => follower.stdout.endsWith('back\n') && /resuming\n/.test(follower.stderr),
+  );
+  t.match(follower.stderr, /^warning: the log is unavailable.*\nnote: .*resuming\n$/);
+});
+
+t.test('append, tail --cursor and cursors work on a stopped application', async (t) => {
+  const directory = await temporaryDirectory(t);
+  const application = await open({ directory, handleSignals: false });
+  await application.client.logs.create('notes');
+  await application.close();
+  const [local, target] = [new Shell(), ['--data', directory, '--log', 'notes']];
+  t.equal(linesOf(await local.output(['append', ...target], 'a\nb\n')).length, 2);
+  t.same(await local.lines('tail', '--cursor', 'reader', ...target), ['a', 'b']);
+  const { consumers } = await local.json('cursors', '--data', directory);
+  t.match(consumers, [{ log: 'notes', name: 'reader', lagBytes: 0 }]);
+});
