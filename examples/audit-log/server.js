@@ -2,21 +2,24 @@
 //
 //   POST /entries   appends the JSON in the body, and replies once it is safely stored
 //   GET  /entries   streams all entries as server-sent events, then new ones as they come
+//   GET  /history   returns the newest 20 entries, those before `?before=ID`, or those from `?since=DATE` on
 //
 // Browsers reconnect by themselves and send the id of the last event they have seen, as
 // `Last-Event-ID`. That id is the entry's offset in the log, so a browser misses nothing.
 
-import { Node } from '@loglog/loglog';
+import { LogLogError, Node } from '@loglog/loglog';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 
 const bodyBytesMax = 2 ** 20;
+const pageEntries = 20;
 
 // One node in this process. For a cluster, use `await connect('host:port,host:port')`.
 const node = await Node.start({ id: 'n1', clusterName: 'audit', directory: 'audit-data' });
 const log = node.client();
 
-const page = `<!doctype html><title>Audit log</title><h1>Audit log</h1><ol></ol><script>
+const page = `<!doctype html><title>Audit log</title><h1>Audit log</h1>
+<form action="/history"><input type="date" name="since"> <button>Show history</button></form><ol></ol><script>
   new EventSource('/entries').onmessage = ({ data }) => {
     document.querySelector('ol').append(Object.assign(document.createElement('li'), { textContent: data }));
   };
@@ -34,9 +37,11 @@ const server = createServer((request, response) => {
  * @param {import('node:http').ServerResponse} response
  */
 async function handle(request, response) {
-  const route = `${request.method} ${request.url}`;
+  const { pathname, searchParams } = new URL(request.url ?? '/', 'http://localhost');
+  const route = `${request.method} ${pathname}`;
   if (route === 'POST /entries') await append(request, response);
   else if (route === 'GET /entries') await stream(request, response);
+  else if (route === 'GET /history') await history(searchParams, response);
   else if (route === 'GET /') response.setHeader('content-type', 'text/html').end(page);
   else response.writeHead(404).end();
 }
@@ -97,6 +102,32 @@ async function stream(request, response) {
   } catch (error) {
     if (!closed.signal.aborted) throw error;
   }
+}
+
+/**
+ * @param {URLSearchParams} query
+ * @param {import('node:http').ServerResponse} response
+ */
+async function history(query, response) {
+  const since = query.get('since');
+  const to = query.has('before') ? Number(query.get('before')) : undefined;
+  const range = since ? { since, to, limit: pageEntries } : { last: pageEntries, to };
+  const entries = [];
+  try {
+    for await (const entry of log.read(range)) entries.push(entry);
+  } catch (error) {
+    const code = error instanceof LogLogError && error.code;
+    if (code !== 'INVALID_ARGUMENT' && code !== 'OFFSET_INVALID') throw error;
+    response.writeHead(400).end('since must be an ISO 8601 date, and before must be an id\n');
+    return;
+  }
+  const items = entries.map(
+    ({ offset, time, data }) =>
+      `{"id":${offset},"time":"${time.toISOString()}","entry":${data.toString()}}`,
+  );
+  const older = entries[0] === undefined ? null : `/history?before=${entries[0].offset}`;
+  response.setHeader('content-type', 'application/json');
+  response.end(`{"entries":[${items.join(',')}],"older":${JSON.stringify(older)}}\n`);
 }
 
 const port = Number(process.env['PORT'] ?? 8080);

@@ -77,6 +77,24 @@ t.test('audit-log: a browser that reconnects misses nothing', async (t) => {
   await post('logout');
   t.match(await events(1, seen[1]?.id), [{ action: 'logout' }]);
   t.equal((await fetch(url, { method: 'POST', body: 'no JSON' })).status, 400);
+
+  const history = async (path: string) => {
+    const { entries, older } = JSON.parse(await (await fetch(new URL(path, url))).text());
+    return {
+      actions: entries.map(({ entry }: { entry: { action: string } }) => entry.action),
+      older,
+    };
+  };
+  for (let i = 0; i < 19; i += 1) await post('view');
+  const newest = await history('/history');
+  t.same(newest.actions, ['logout', ...Array<string>(19).fill('view')]);
+  const oldest = await history(newest.older);
+  t.same(oldest.actions, ['login', 'delete']);
+  t.same(await history(oldest.older), { actions: [], older: null });
+  t.equal((await history('/history?since=2020-01-31')).actions[0], 'login');
+  t.same((await history('/history?since=2999-01-31')).actions, []);
+  for (const query of ['since=2026-02-30', 'before=x'])
+    t.equal((await fetch(new URL(`/history?${query}`, url))).status, 400, query);
 });
 
 t.test('job-queue: jobs are retried, and the schedule reports the dead letter', async (t) => {
