@@ -9,6 +9,7 @@ const programs = new Map(
     compare: 'compare/main.js',
     disk: 'disk-writes.js',
     embedded: 'streams/embedded.js',
+    events: 'events/main.js',
     groups: 'groups/main.js',
     jobs: 'jobs/main.js',
     keys: 'keys/main.js',
