@@ -7,37 +7,53 @@ import { LogLogError } from '../proto/errors.js';
 import type { Clock } from './clock.js';
 import { LiveFiles } from './live-files.js';
 import type { Logger } from './logger.js';
+import { isTlsPath, tlsPathsIn } from './tls-values.js';
 
-/** Paths of PEM files. They are read again when they change. */
+/** Each value is the path of a PEM file, which is read again when it changes, or PEM as text or bytes. */
 export interface TlsPaths {
   /** The own certificate, followed by those between it and the authority. */
-  readonly cert?: string;
-  readonly key?: string;
+  readonly cert?: string | Uint8Array;
+  readonly key?: string | Uint8Array;
   /** The authority that signs the certificates of the others. */
-  readonly ca?: string;
+  readonly ca?: string | Uint8Array;
 }
 
 export type Certificates = Readonly<Partial<Record<keyof TlsPaths, Buffer>>>;
 
 /** Throws CONFIG_INVALID if a file is missing, or has no certificate or key. */
 export function readCertificates(paths: TlsPaths): Certificates {
-  const named = Object.entries(paths).filter(([, path]) => path !== undefined);
-  const contents = named.map(([name, path]) => {
-    try {
-      return [name, readFileSync(String(path))] as const;
-    } catch (error) {
-      throw invalid(`cannot read tls.${name} (--tls-${name}): ${messageOf(error)}`);
-    }
-  });
+  const named = Object.entries(paths).filter(([, value]) => value !== undefined);
+  const contents = named.map(([name, value]) => [name, contentOf(name, value)] as const);
   const certificates: Certificates = Object.fromEntries(contents);
   try {
     createSecureContext(certificates);
     checkContents(certificates);
   } catch (error) {
-    const files = named.map(([, path]) => path).join(', ');
-    throw invalid(`cannot use the certificates in ${files}: ${messageOf(error)}`, error);
+    const sources = named.map(([name, value]) => (isTlsPath(value) ? value : `tls.${name}`));
+    // The cause makes callers wait for the end of a renewal, which only files can have.
+    const cause = tlsPathsIn(paths).length > 0 ? error : undefined;
+    throw invalid(
+      `cannot use the certificates in ${sources.join(', ')}: ${messageOf(error)}`,
+      cause,
+    );
   }
   return certificates;
+}
+
+function contentOf(name: string, value: string | Uint8Array): Buffer {
+  const option = `tls.${name} (--tls-${name})`;
+  if (!isTlsPath(value)) {
+    const content = Buffer.from(value);
+    if (/-----BEGIN [A-Z0-9 ]+-----\s*\n/.test(content.toString())) return content;
+    throw invalid(
+      `${option} is neither an existing file nor PEM text; check the path, or pass the text with its BEGIN line and real line breaks, not in base64`,
+    );
+  }
+  try {
+    return readFileSync(value);
+  } catch (error) {
+    throw invalid(`cannot read ${option}: ${messageOf(error)}`);
+  }
 }
 
 /** Rejects what `createSecureContext` accepts although every handshake would fail. */
@@ -63,7 +79,7 @@ export async function liveCertificates(
   clock: Clock,
   logger: Logger,
 ): Promise<LiveFiles<Certificates>> {
-  const files = Object.values(paths).filter((path) => path !== undefined);
+  const files = tlsPathsIn(paths);
   const endMs = clock.monotonicMs() + renewalMsMax;
   for (;;) {
     try {

@@ -97,6 +97,7 @@ export function checkOptions<Options extends object>(
 
 /** Short, for messages. */
 export function shown(value: unknown): string {
+  if (typeof value === 'string' && value.includes('PRIVATE KEY')) return 'a private key';
   if (typeof value === 'string') return `'${printable(value)}'`;
   if (Array.isArray(value)) return 'an array';
   if (value instanceof Map) return 'a Map';

@@ -13,6 +13,7 @@ import type { Setting } from './configuration-file.js';
 import { readConfigurationFile } from './configuration-file.js';
 import { parsePath } from '../../common/paths.js';
 import { clientSettings, unknownVariables, variableName } from '../shared/variables.js';
+import { isTlsPath } from '../../common/tls-values.js';
 
 /** Options of a command by the names that a call has for them; one that is an object has options inside. */
 export interface NamedOptions {
@@ -134,6 +135,7 @@ function isPath(option: Option): boolean {
 /** The value with implicit units, hosts and home directories spelled out. */
 function interpreted(option: Option, setting: Setting): string | boolean {
   const value = parsed(option, setting) ?? false;
+  if (option.name().startsWith('tls-') && !isTlsPath(value)) return '(PEM text)';
   if (typeof value === 'string' || typeof value === 'boolean') return value;
   const text = setting.text.trim();
   return option.flags.endsWith('<duration>') && lacksUnit(text) ? `${text}s` : text;

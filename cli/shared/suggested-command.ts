@@ -1,6 +1,7 @@
 /** Makes the commands that a message suggests act on the same target as the command that prints it. */
 import { resolve } from 'node:path';
 import { shellWord, withTarget } from '../../common/shell-commands.js';
+import { isTlsPath } from '../../common/tls-values.js';
 import type { IdentityOptions } from './identity-options.js';
 
 interface Selection extends IdentityOptions {
@@ -19,7 +20,7 @@ export function withNamedTarget(message: string): string {
   return namedTarget === undefined ? message : withTarget(message, namedTarget);
 }
 
-/** Shell text that selects the target from any working directory. It omits the token, which is secret. */
+/** Shell text that selects the target from any working directory. It omits the token and PEM text, which can be secret. */
 export function targetFlags({
   data,
   cluster,
@@ -33,7 +34,7 @@ export function targetFlags({
   return shellText([
     '--cluster',
     cluster.join(','),
-    ...files.flatMap(([flag, path]) => (path ? [flag, resolve(path)] : [])),
+    ...files.flatMap(([flag, path]) => (path && isTlsPath(path) ? [flag, resolve(path)] : [])),
     ...(tlsServerName ? ['--tls-server-name', tlsServerName] : []),
   ]);
 }

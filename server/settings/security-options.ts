@@ -8,7 +8,7 @@ import { invalid } from './host-port.js';
 
 export interface SecurityOptions {
   /**
-   * PEM files for TLS, on all ports of the node. They are read again when they change. With `ca`, clients need a
+   * PEM files or text for TLS, on all ports of the node. Files are read again when they change. With `ca`, clients need a
    * certificate that it has signed, unless `access` lets them in otherwise; nodes always need one.
    */
   readonly tls?: TlsPaths;
@@ -25,9 +25,9 @@ export const securityOptionTypes: OptionTypes<SecurityOptions> = {
 };
 
 const tlsTypes: OptionTypes<TlsPaths> = {
-  cert: optionTypes.text,
-  key: optionTypes.text,
-  ca: optionTypes.text,
+  cert: optionTypes.bytes,
+  key: optionTypes.bytes,
+  ca: optionTypes.bytes,
 };
 
 /**
