@@ -12,9 +12,9 @@ import { callOptionTypes } from '../../common/call-scope.js';
 import { ask } from '../calls.js';
 import type { ClusterView } from '../cluster-view.js';
 import { internal } from '../internal.js';
+import { stallMsMax } from '../timing.js';
 
 /** The timeout of one attempt. */
-const attemptTimeoutMs = 5000;
 
 export class Cursor {
   readonly name: string;
@@ -80,7 +80,7 @@ export async function saveCursor(
   await ask(cluster, signal, {
     what: 'saving the cursor',
     route: { type: 'leader' },
-    attemptTimeoutMs,
+    attemptTimeoutMs: stallMsMax,
     finalCodes: ['OFFSET_BEYOND_END', 'HISTORY_CHANGED'],
     ask: (service, attempt) => service.saveCursor({ ...request, ...cluster.identity() }, attempt),
   });
@@ -94,7 +94,7 @@ export async function readCursors(
   const { cursors } = await ask(cluster, signal, {
     what: 'reading the cursors',
     route: { type: 'any' },
-    attemptTimeoutMs,
+    attemptTimeoutMs: stallMsMax,
     ask: (service, attempt) => service.readCursors({ ...request, ...cluster.identity() }, attempt),
   });
   return cursors;

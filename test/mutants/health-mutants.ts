@@ -73,7 +73,7 @@ export const healthMutations: readonly Mutation[] = [
     'ClusterView',
   ]),
   breaks(progress, 'slow-page-abandoned', 'restarts a page that is still arriving', [
-    'this.#cluster.health.hasTransferred(this.#nodeId, silenceMsMax)',
+    'this.#cluster.health.hasTransferred(this.#nodeId, stallMsMax)',
     'false',
     'BatchFeed',
   ]),

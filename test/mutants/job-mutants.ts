@@ -83,7 +83,11 @@ export const jobMutations: readonly Mutation[] = [
     'a lease measures silence',
     'frozen-node-awaited',
     'sends a renewal to a frozen node until it times out',
-    ['upload?.tolerates(seen)', 'seen.status === undefined', 'NodeHealth'],
+    [
+      'upload?.tolerates(seen) || !this.avoids(id)',
+      'seen.status === undefined || !this.avoids(id)',
+      'NodeHealth',
+    ],
   ),
   breaks(once, 'wait-forgotten', 'starts a new watch without the waits of the last', [
     'new Set(this.#waits.values())',
