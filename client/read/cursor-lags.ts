@@ -9,8 +9,7 @@ import { ask } from '../calls.js';
 import { readCursors } from './cursor.js';
 import { readPage, verifyPage } from './pages.js';
 import type { ReadContext } from './read-start.js';
-
-const statusAttemptMs = 2000;
+import { attemptMs } from '../timing.js';
 
 /** How long a client looks for the first unread entries of all cursors together. */
 const lookupMsMax = 1000;
@@ -37,7 +36,7 @@ async function measure(
   const { dataEnd, firstOffset } = await ask(cluster, signal, {
     what: 'requesting the status',
     route: { type: 'leader', isOptional: true },
-    attemptTimeoutMs: statusAttemptMs,
+    attemptTimeoutMs: attemptMs,
     ask: (service, attempt) => service.status(cluster.identity(), attempt),
   });
   const times = new Map<number, number | undefined>();

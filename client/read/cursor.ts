@@ -14,8 +14,6 @@ import type { ClusterView } from '../cluster-view.js';
 import { internal } from '../internal.js';
 import { stallMsMax } from '../timing.js';
 
-/** The timeout of one attempt. */
-
 export class Cursor {
   readonly name: string;
   readonly #cluster: ClusterView;
