@@ -11,6 +11,9 @@ const failedRoundsMin = 4;
 /** A connection without success is replaced this often, which resolves its name again and ends its backoff. */
 const reconnectRounds = 10;
 
+/** While all probes succeed, an address is probed only once in this many rounds, which saves an idle node CPU time. */
+const intervalRounds = { urgent: 3, other: 30 } as const;
+
 const problemLengthMax = 200;
 
 interface ProbeConnection {
@@ -30,6 +33,10 @@ export interface ProbeParts {
   readonly roundMs: number;
   /** The client addresses to probe at present. */
   readonly targets: () => ReadonlyMap<NodeId, string>;
+  /** Whether calls or a promotion depend on the node's address at present. */
+  readonly isUrgent: (node: NodeId) => boolean;
+  /** Whether another node reports a failed probe. */
+  readonly hasPeerFailure: () => boolean;
   readonly onChange: () => void;
   readonly onRound: () => void;
 }
@@ -38,6 +45,7 @@ export class AddressProbes {
   readonly #parts: ProbeParts;
   readonly #probes = new Map<NodeId, AddressProbe>();
   #timer: Timer;
+  #rounds = 0;
 
   constructor(parts: ProbeParts) {
     this.#parts = parts;
@@ -49,7 +57,7 @@ export class AddressProbes {
     return [...this.#probes.values()].flatMap(({ result }) => result ?? []);
   }
 
-  /** Starts to probe new targets, and forgets the former ones. */
+  /** Starts to probe new targets, and forgets the former ones. After any failure, it also replaces old results. */
   updateTargets(): void {
     const targets = this.#parts.targets();
     for (const [node, probe] of this.#probes) {
@@ -60,6 +68,7 @@ export class AddressProbes {
     for (const [node, address] of targets)
       if (!this.#probes.has(node))
         this.#probes.set(node, new AddressProbe(node, address, this.#parts));
+    if (this.#hasFailure) for (const probe of this.#probes.values()) probe.refresh();
   }
 
   close(): void {
@@ -68,11 +77,21 @@ export class AddressProbes {
     this.#probes.clear();
   }
 
+  get #hasFailure(): boolean {
+    const probes = [...this.#probes.values()];
+    return probes.some(({ isFailing }) => isFailing) || this.#parts.hasPeerFailure();
+  }
+
   #round(): void {
-    const { clock, roundMs, onRound } = this.#parts;
+    const { clock, roundMs, isUrgent, onRound } = this.#parts;
     this.#timer = clock.after(roundMs, () => this.#round());
     this.updateTargets();
-    for (const probe of this.#probes.values()) probe.round();
+    this.#rounds += 1;
+    const hasFailure = this.#hasFailure;
+    for (const [node, probe] of this.#probes) {
+      const interval = intervalRounds[isUrgent(node) ? 'urgent' : 'other'];
+      probe.round(hasFailure || this.#rounds % interval === 0);
+    }
     onRound();
   }
 }
@@ -85,6 +104,8 @@ class AddressProbe {
   #connection: ProbeConnection | undefined;
   #request: AbortController | undefined;
   #failedRounds = 0;
+  /** Rounds without a request since the last success. */
+  #skippedRounds = 0;
   #failure: string | undefined;
 
   constructor(node: NodeId, address: string, parts: ProbeParts) {
@@ -94,7 +115,26 @@ class AddressProbe {
     void this.#send();
   }
 
-  round(): void {
+  /** Whether a request has failed, or has been unanswered for a whole round. */
+  get isFailing(): boolean {
+    return this.#failure !== undefined || this.#failedRounds > 1;
+  }
+
+  /** Withdraws an old success, so that leadership does not move to a node that has become unreachable too. */
+  refresh(): void {
+    if (this.#skippedRounds < intervalRounds.urgent) return;
+    this.#skippedRounds = 0;
+    this.result = undefined;
+    if (this.#request === undefined) void this.#send();
+  }
+
+  /** After a success, the next request waits for a round in which it is due. */
+  round(isDue: boolean): void {
+    const hasSucceeded = this.#request === undefined && this.#failure === undefined;
+    if (hasSucceeded && !isDue) {
+      this.#skippedRounds += 1;
+      return;
+    }
     if (this.#failedRounds >= failedRoundsMin) this.#report(this.#failure ?? 'no response');
     this.#failedRounds += 1;
     if (this.#failedRounds % reconnectRounds === 0) this.close();
@@ -114,7 +154,7 @@ class AddressProbe {
     this.#request = undefined;
     this.#failure = failure;
     if (failure !== undefined) return;
-    this.#failedRounds = 0;
+    this.#failedRounds = this.#skippedRounds = 0;
     this.#report(undefined);
   }
 

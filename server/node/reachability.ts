@@ -53,6 +53,9 @@ export class Reachability {
       clusterId: parts.defaultLog.identity.clusterId,
       roundMs: Math.max(roundMsMin, parts.settings.electionTimeoutMs / 2),
       targets: () => this.#targets(),
+      isUrgent: (id) => this.#isUrgent(id),
+      hasPeerFailure: () =>
+        this.#peers.some((id) => this.#reportOf(id)?.results.some(({ problem }) => problem)),
       onRound: () => this.#endRound(),
     });
   }
@@ -154,6 +157,14 @@ export class Reachability {
       if (address !== undefined) targets.set(id, address);
     }
     return targets;
+  }
+
+  /** Whether the node leads a log or is a learner. */
+  #isUrgent(id: NodeId): boolean {
+    const { driver, capacity } = this.#parts.defaultLog.control;
+    if (id === driver.role.leader || !driver.membership.voters.includes(id)) return true;
+    const replicas = capacity.reports.get(id)?.host?.replicas ?? [];
+    return replicas.some(({ leading }) => leading !== undefined);
   }
 
   #addressOf(node: NodeId): string | undefined {
