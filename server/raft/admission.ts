@@ -11,6 +11,7 @@ import type { Progress } from './peer-progress.js';
 import { membershipOf } from './raft-log.js';
 import { firstIncarnation } from './types.js';
 import type { Message, NodeId, PeerState } from './types.js';
+import { nothingCommitted } from './witnesses.js';
 
 export function findLink(core: Core, peer: NodeId): Link | undefined {
   return core.state.links.find((link) => link.peer === peer);
@@ -30,6 +31,7 @@ export function connectPeer(core: Core, peer: NodeId, incarnation: number): Link
     metTick: null,
     term: 0,
     matchOffset: 0,
+    committed: nothingCommitted,
     superseded: false,
   };
   state.links = [...state.links.filter((other) => other !== known), link];

@@ -5,7 +5,7 @@
 import { isAdmitted, isDiskStalled, isNamedByLog, send } from './core.js';
 import type { Candidate, Core } from './core.js';
 import { becomeLeader } from './leader.js';
-import { durableEnd, membershipOf } from './raft-log.js';
+import { durableEnd, isUpToDate, membershipOf } from './raft-log.js';
 import { isAlone, isQuorum, isVoter } from './quorum.js';
 import {
   becomeFollower,
@@ -17,6 +17,7 @@ import {
 } from './role.js';
 import { termMax } from './types.js';
 import type { Message, NodeId } from './types.js';
+import { findWitness } from './witnesses.js';
 
 type VoteRequest = Extract<Message, { type: 'voteRequest' }>;
 type VoteReply = Extract<Message, { type: 'voteReply' }>;
@@ -66,7 +67,7 @@ export function onVoteRequest(core: Core, from: NodeId, request: VoteRequest): v
   if (request.term < state.term || (hasLiveLeader(core) && !request.transfer)) {
     return reply(core, from, preVote, state.term, false);
   }
-  const granted = (isNewer || canVoteFor(core, from)) && isUpToDate(core, request);
+  const granted = (isNewer || canVoteFor(core, from)) && isEligible(core, request);
   // A pre-vote only asks what the answer would be. It changes neither term, vote nor timeout, so a node that
   // cannot win disrupts no other node, however often it asks.
   if (preVote) return reply(core, from, true, granted ? request.term : state.term, granted);
@@ -125,6 +126,7 @@ function advanceCampaign(core: Core, candidate: Candidate): void {
  */
 function mayCampaign(core: Core): boolean {
   const { term, log } = core.state;
+  if (findWitness(core.state, durableEnd(log)) !== undefined) return false;
   const isAble = isAdmitted(core.state) && !isDiskStalled(core) && term < termMax;
   return isAble && isNamedByLog(core) && isVoter(membershipOf(log), core.options.id);
 }
@@ -149,14 +151,11 @@ function canVoteFor(core: Core, candidate: NodeId): boolean {
 
 /**
  * Only a candidate whose log is at least as up to date as this node's gets its vote, so every leader has all
- * that is committed (Raft paper, section 5.4.1). The last term decides before the length: a deposed leader
- * may hold many batches that no other node has, and would lack what was committed since. Both sides count
- * only what is synced, because a crash can take the rest away.
+ * that is committed (Raft paper, section 5.4.1). Both sides count only what is synced, because a crash can take
+ * the rest away.
  */
-function isUpToDate(core: Core, request: VoteRequest): boolean {
-  const own = durableEnd(core.state.log);
-  if (request.lastTerm !== own.lastTerm) return request.lastTerm > own.lastTerm;
-  return request.endOffset >= own.endOffset;
+function isEligible({ state }: Core, request: VoteRequest): boolean {
+  return isUpToDate(request, durableEnd(state.log)) && findWitness(state, request) === undefined;
 }
 
 function reply(core: Core, to: NodeId, preVote: boolean, term: number, granted: boolean): void {

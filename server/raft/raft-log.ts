@@ -4,6 +4,7 @@
  */
 import { assert } from './types.js';
 import type {
+  LogEnd,
   LogSummary,
   Mark,
   Membership,
@@ -115,9 +116,22 @@ export function lastTerm({ terms }: { readonly terms: readonly TermStart[] }): n
 }
 
 /** The end of what is synced and the term there: all that an election may count. */
-export function durableEnd(log: Log): { readonly lastTerm: number; readonly endOffset: number } {
+export function durableEnd(log: Log): LogEnd {
   const endOffset = log.durableOffset;
   return { lastTerm: termBefore(log.terms, endOffset), endOffset };
+}
+
+export function committedEnd({ terms, commitOffset }: Log): LogEnd {
+  return { lastTerm: termBefore(terms, commitOffset), endOffset: commitOffset };
+}
+
+/**
+ * Whether `end` is at least as up to date as `other`. The last term decides before the length: a deposed leader
+ * may hold many batches that no other node has, and would lack what was committed since.
+ */
+export function isUpToDate(end: LogEnd, other: LogEnd): boolean {
+  if (end.lastTerm !== other.lastTerm) return end.lastTerm > other.lastTerm;
+  return end.endOffset >= other.endOffset;
 }
 
 /** Appends batches at the log's end. */

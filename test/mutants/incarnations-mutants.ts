@@ -2,7 +2,24 @@
 import { breaks, changesNothing } from './mutation.js';
 import type { Mutation } from './mutation.js';
 
+const witnessed = 'a leader lacks nothing';
+
 export const incarnationMutations: readonly Mutation[] = [
+  breaks(witnessed, 'vote-despite-witness', 'votes for a log that lacks committed batches', [
+    'findWitness(state, request) === undefined',
+    'true',
+    'isEligible',
+  ]),
+  breaks(witnessed, 'campaign-despite-witness', 'campaigns without committed batches', [
+    'findWitness(core.state, durableEnd(log)) !== undefined',
+    'false',
+    'mayCampaign',
+  ]),
+  breaks(witnessed, 'witness-forgotten', 'forgets a commit when its witness restarts', [
+    'hasLostThem ||',
+    'true ||',
+    'recordCommitted',
+  ]),
   breaks(
     'incarnations are admitted',
     'predecessor-campaigns',

@@ -23,7 +23,7 @@ export const raftMutations: readonly Mutation[] = [
     ['term: state.term + 1, vote: id, admitted', 'term: state.term + 1, vote: null, admitted'],
   ),
   breaks('a leader lacks nothing', 'any-log-wins', 'votes for a log that lacks something', [
-    ' && isUpToDate(core, request)',
+    ' && isEligible(core, request)',
     '',
     'onVoteRequest',
   ]),
@@ -31,7 +31,7 @@ export const raftMutations: readonly Mutation[] = [
     'a leader lacks nothing',
     'longest-log-wins',
     'compares the length of logs and not their last terms',
-    ['request.lastTerm !== own.lastTerm', 'false', 'isUpToDate'],
+    ['end.lastTerm !== other.lastTerm', 'false', 'isUpToDate'],
   ),
   breaks(
     'a leader is elected by a majority',

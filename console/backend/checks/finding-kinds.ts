@@ -60,6 +60,7 @@ export const findingKinds = {
   keyLimitNear: notice('Key limit is near', keyLimit),
   certificateExpiring: notice('Certificate expires soon', certificates),
   notAdmitted: notice('Node not admitted', 'troubleshooting.md#disk-failure-or-replacement'),
+  notElectable: notice('Node cannot be elected', 'troubleshooting.md#blocked-election'),
   nonVoter: notice('Host does not vote', nonVoter),
   addressUnreached: notice('Client address unreachable', 'troubleshooting.md#impaired-node'),
   repaired: notice('Corrupt data was repaired', 'troubleshooting.md#data-corruption'),

@@ -49,6 +49,8 @@ export function nodeFindings(node: ClusterStatus['nodes'][number], nowMs: number
     add('notAdmitted', `${id} does not vote until a quorum of the other nodes has admitted it`);
   if (node.addressProblem !== undefined && node.fault?.kind !== 'unreachable')
     add('addressUnreached', `${id} avoids leadership: ${node.addressProblem}`);
+  if (node.electionProblem !== undefined && node.votes && admitted)
+    add('notElectable', `${id} cannot be elected: ${node.electionProblem}`);
   if (repairs.bytes > 0)
     add(
       'repaired',

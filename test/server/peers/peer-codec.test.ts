@@ -173,6 +173,7 @@ t.test('a hello is decoded as it was encoded, and no other message is one', asyn
     startTerm: integer,
     term: integer,
     durableOffset: fc.option(integer),
+    committed: record({ lastTerm: integer, endOffset: integer }),
   });
   fc.assert(
     fc.property(hello, (sent) => deepStrictEqual(decodePeerHello(encodePeerHello(sent)), sent)),

@@ -78,14 +78,18 @@ export function isSupporter(candidate: Voter, voter: Voter): boolean {
  * commit anything again, an admission least of all.
  */
 export function checkElectable(nodes: readonly Voter[]): void {
-  const isElectable = (candidate: Voter) => {
-    const { voters, previousVoters } = candidate.membership;
-    if (![...voters, ...previousVoters].includes(candidate.id)) return false;
-    return isMajority(candidate.membership, (id) =>
-      nodes.some((voter) => voter.id === id && isSupporter(candidate, voter)),
-    );
-  };
-  demand(nodes.some(isElectable), 'a majority can elect somebody');
+  demand(
+    nodes.some((node) => isElectable(node, nodes)),
+    'a majority can elect somebody',
+  );
+}
+
+export function isElectable(candidate: Voter, nodes: readonly Voter[]): boolean {
+  const { voters, previousVoters } = candidate.membership;
+  if (![...voters, ...previousVoters].includes(candidate.id)) return false;
+  return isMajority(candidate.membership, (id) =>
+    nodes.some((voter) => voter.id === id && isSupporter(candidate, voter)),
+  );
 }
 
 /** What is on the disk of a node that sends a message. */

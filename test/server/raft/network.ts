@@ -2,6 +2,7 @@
  * Real cores on simulated disks, with a network that does what the test says. Everything happens
  * in the order of the calls, and what is random comes from one seed.
  */
+import { committedEnd } from '../../../server/raft/raft-log.js';
 import { firstIncarnation, peerVersions } from '../../../server/raft/types.js';
 import type {
   Effect,
@@ -360,7 +361,8 @@ export class Network {
   }
 
   #tell(id: NodeId, peer: NodeId, up: boolean): void {
-    const state = this.node(peer).disk.peerState;
+    const { disk, core } = this.node(peer);
+    const state = { ...disk.peerState, committed: committedEnd(core.state.log) };
     const version = this.versions.get(peer) ?? peerVersions.max;
     if (up) this.step(id, { type: 'handshake', peer, state, version });
     this.step(id, { type: 'link', peer, incarnation: up ? state.incarnation : null });

@@ -13,7 +13,7 @@ import type { NodeState } from './model-node.js';
 import { directoryOf, membershipIn, newNode, nodeIds } from './model-node.js';
 import type { Commit, Face } from './state-checks.js';
 import { canElect, checkCommitted, checkPair, faceOf, voterOf } from './state-checks.js';
-import { checkMembers } from './member-checks.js';
+import { checkMembers, checkWitnesses } from './member-checks.js';
 import { demand } from '../../server/raft/invariants.js';
 import type { Scope } from './scope.js';
 import type { Happening, Parcel } from './step.js';
@@ -222,6 +222,7 @@ export class Cluster {
       return voter;
     });
     checkMembers(voters, membershipIn(log, this.scope), (id) => holders.has(id));
+    checkWitnesses(voters, { lastTerm: lastTermOf(log), endOffset: endOf(log) });
   }
 
   fingerprint(world: World): readonly [number, number] {

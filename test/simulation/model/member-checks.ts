@@ -1,7 +1,8 @@
 /** What has to hold between the nodes while members change, whoever of them is up. */
-import { checkElectable, demand, isMajority } from '../../server/raft/invariants.js';
+import { checkElectable, demand, isElectable, isMajority } from '../../server/raft/invariants.js';
 import type { Voter } from '../../server/raft/invariants.js';
-import type { Membership, NodeId } from '../../../server/raft/types.js';
+import { isUpToDate } from '../../../server/raft/raft-log.js';
+import type { LogEnd, Membership, NodeId } from '../../../server/raft/types.js';
 
 /** `holds` tells which nodes have on disk all that is committed. */
 export function checkMembers(
@@ -20,6 +21,13 @@ export function checkMembers(
       isAdmitted && isMajority(membership, isUp);
     if (isMajority(committed, isUp) && up.every(isQuorum)) checkElectable(up);
   }
+}
+
+/** No handshake can report more than `committed`, so this covers every order of handshakes. */
+export function checkWitnesses(nodes: readonly Voter[], committed: LogEnd): void {
+  const isBlocked = (node: Voter): boolean =>
+    !isUpToDate(node, committed) && isElectable(node, nodes);
+  demand(!nodes.some(isBlocked), 'a witness blocks no election that Raft allows');
 }
 
 function subsetsOf<Item>(items: readonly Item[]): Item[][] {
