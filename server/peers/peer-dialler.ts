@@ -242,7 +242,8 @@ export class PeerDialler {
     const { clientAddress, incarnation, process, startTerm, term, durableOffset } = hello;
     this.#process = process;
     if (clientAddress !== '') this.#handlers.onAddress(this.#peer, clientAddress);
-    const state = { incarnation, process, startTerm, term, durableOffset };
+    const committed = hello.committed && { committed: hello.committed };
+    const state = { incarnation, process, startTerm, term, durableOffset, ...committed };
     this.#handlers.onHandshake(this.#peer, state, hello.versionMax);
     return hello;
   }
