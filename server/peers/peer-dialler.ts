@@ -59,6 +59,8 @@ export class PeerDialler {
   #closed = false;
   /** See `PeerTransport.receivedUpToMs`. A pong queues behind everything that the peer has sent before. */
   receivedUpToMs: number = Infinity;
+  /** The bytes from the peer on all connections, including those of an unfinished message. */
+  receivedBytes = 0;
 
   /** Dials at once, and again whenever the connection is lost. */
   constructor(peer: NodeId, address: string, options: ConnectionOptions, handlers: PeerHandlers) {
@@ -205,7 +207,10 @@ export class PeerDialler {
       this.receivedUpToMs = clock.monotonicMs();
       closeWhenSilent(websocket, socket, this.#options, true);
       // This listener follows that of ws, which emits the frames of a chunk synchronously.
-      socket.on('data', () => heartbeats.afterChunk());
+      socket.on('data', (chunk: Buffer) => {
+        this.receivedBytes += chunk.length;
+        heartbeats.afterChunk();
+      });
     });
   }
 
