@@ -1,6 +1,7 @@
 /** One of the two connections between two nodes: it carries messages from one to the other. */
 import type { NodeId } from '../server/raft/types.js';
 import type { Delay } from './delays.js';
+import type { LinkBacklog } from './link-backlog.js';
 
 export class PeerLink {
   readonly from: NodeId;
@@ -20,6 +21,8 @@ export class PeerLink {
   connection = 0;
   /** When the last message arrives, of all that have been sent. */
   lastArrivalMs = 0;
+  /** Set once this connection has had limited bandwidth. */
+  backlog: LinkBacklog | undefined;
 
   constructor(from: NodeId, to: NodeId) {
     this.from = from;
@@ -30,5 +33,7 @@ export class PeerLink {
     this.state = 'down';
     this.silentSinceMs = null;
     this.connection += 1;
+    this.backlog?.close();
+    this.backlog = undefined;
   }
 }

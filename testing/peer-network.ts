@@ -9,6 +9,7 @@ import { peerVersions } from '../server/raft/types.js';
 import type { NodeId, PeerState } from '../server/raft/types.js';
 import { Bandwidth, wireBytes } from './bandwidth.js';
 import type { Delay } from './delays.js';
+import { LinkBacklog } from './link-backlog.js';
 import type { Reaches } from './partitions.js';
 import { PeerLink } from './peer-link.js';
 import type { ProcessClock } from './process-clock.js';
@@ -54,8 +55,8 @@ export class PeerNetwork {
   /** By sender and receiver. */
   readonly #links = new Map<NodeId, Map<NodeId, PeerLink>>();
   readonly #slow = new Map<NodeId, Delay>();
-  /** By receiver. */
-  readonly #bandwidths = new Map<NodeId, Bandwidth>();
+  readonly #downlinks = new Map<NodeId, Bandwidth>();
+  readonly #uplinks = new Map<NodeId, Bandwidth>();
   readonly #flapping = new Set<() => void>();
   /** The networks of named logs. They have their own connections, and share the faults of this one. */
   readonly #logs = new Map<string, PeerNetwork>();
@@ -96,6 +97,12 @@ export class PeerNetwork {
       },
       restart: () => this.#restart(id),
       send: (to, message) => this.#send(id, to, message),
+      receivedUpToMs: (from) => {
+        const roundTripMs =
+          (this.#backlog(from, id)?.delayMs ?? 0) + (this.#backlog(id, from)?.delayMs ?? 0);
+        return roundTripMs === 0 ? Infinity : clock.monotonicMs() - roundTripMs;
+      },
+      receivedBytes: (from) => this.#backlog(from, id)?.receivedBytes ?? 0,
       // The port stays open when a replica of a named log stops.
       close: async () => (dialled === undefined ? this.leave(id) : this.vanish(id)),
     };
@@ -142,7 +149,12 @@ export class PeerNetwork {
 
   /** The messages of all logs to this node share the bandwidth. */
   limitBandwidth(to: NodeId, bitsPerSecond: number): void {
-    this.#bandwidths.set(to, new Bandwidth(this.#clock, bitsPerSecond, packetBytes));
+    this.#downlinks.set(to, new Bandwidth(this.#clock, bitsPerSecond, packetBytes));
+  }
+
+  /** The messages of all logs from this node share the bandwidth. It takes precedence over a limit of the receiver. */
+  limitUplink(from: NodeId, bitsPerSecond: number): void {
+    this.#uplinks.set(from, new Bandwidth(this.#clock, bitsPerSecond, packetBytes));
   }
 
   join(a: NodeId, b: NodeId): void {
@@ -202,7 +214,8 @@ export class PeerNetwork {
   heal(): void {
     for (const stop of [...this.#flapping]) stop();
     this.#slow.clear();
-    for (const bandwidth of this.#bandwidths.values()) bandwidth.removeLimit();
+    for (const bandwidth of [...this.#downlinks.values(), ...this.#uplinks.values()])
+      bandwidth.removeLimit();
     for (const links of this.#links.values()) {
       for (const link of links.values()) {
         link.delay = null;
@@ -228,6 +241,10 @@ export class PeerNetwork {
     let link = links.get(to);
     if (link === undefined) links.set(to, (link = new PeerLink(from, to)));
     return link;
+  }
+
+  #backlog(from: NodeId, to: NodeId): LinkBacklog | undefined {
+    return this.#links.get(from)?.get(to)?.backlog;
   }
 
   #reviewAll(id: NodeId): void {
@@ -320,18 +337,25 @@ export class PeerNetwork {
   }
 
   #carry(link: PeerLink, message: PeerMessage): void {
-    const bandwidth = this.#root.#bandwidths.get(link.to);
+    const bandwidth = this.#root.#uplinks.get(link.from) ?? this.#root.#downlinks.get(link.to);
     if (bandwidth === undefined) return this.#propagate(link, message);
     const { connection } = link;
     const isCancelled = () => link.connection !== connection;
-    const onComplete = () => {
-      if (!isCancelled()) this.#propagate(link, message);
+    const backlog = (link.backlog ??= new LinkBacklog(this.#clock, (heartbeat) =>
+      this.#deliver(link, heartbeat),
+    ));
+    backlog.onSent();
+    const onProgress = (bytes: number) => {
+      if (!isCancelled()) backlog.onProgress(bytes);
     };
-    bandwidth.send(link, { bytes: wireBytes(message), isCancelled, onComplete });
+    const onComplete = () => {
+      if (!isCancelled()) this.#propagate(link, message, backlog);
+    };
+    bandwidth.send(link, { bytes: wireBytes(message), isCancelled, onProgress, onComplete });
   }
 
-  #propagate(link: PeerLink, message: PeerMessage): void {
-    const { connection, from, to, incarnation } = link;
+  #propagate(link: PeerLink, message: PeerMessage, backlog?: LinkBacklog): void {
+    const { connection } = link;
     let delayMs = this.#root.#delayMs(link);
     if (!this.#root.reorders) {
       const nowMs = this.#clock.monotonicMs();
@@ -339,12 +363,17 @@ export class PeerNetwork {
       delayMs = link.lastArrivalMs - nowMs;
     }
     this.#clock.after(delayMs, () => {
-      if (link.connection !== connection || link.isCut) return;
-      const port = this.#ports.get(to);
-      if (port === undefined) return;
-      this.trace?.add(message.type, from, to);
-      port.clock.deliver(() => port.handlers.onMessage(from, incarnation, message));
+      if (link.connection !== connection) return;
+      backlog?.onArrived(message);
+      this.#deliver(link, message);
     });
+  }
+
+  #deliver({ from, to, incarnation, isCut }: PeerLink, message: PeerMessage): void {
+    const port = this.#ports.get(to);
+    if (isCut || port === undefined) return;
+    this.trace?.add(message.type, from, to);
+    port.clock.deliver(() => port.handlers.onMessage(from, incarnation, message));
   }
 
   #delayMs({ from, to, delay }: PeerLink): number {

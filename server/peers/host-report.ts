@@ -7,6 +7,8 @@ export interface HostReport {
   readonly services: readonly string[];
   readonly replicas: readonly ReplicaReport[];
   readonly zone?: string;
+  /** The node has recently given up a leadership because its links were slow. */
+  readonly slowLinks?: boolean;
   /** The last known zones of the members that the node cannot reach. */
   readonly absent: readonly { readonly node: NodeId; readonly zone: string }[];
   /** Absent if the node does not probe client addresses, as before 0.11.0. */

@@ -1,7 +1,7 @@
 /**
  * A leader's heartbeats queue behind its batches, and on a slow link one batch can take longer than an election timeout.
  * So while a message from a leader is arriving, the receiver repeats the leader's last heartbeat. The follower does not
- * campaign, and its replies keep the leader from stepping down.
+ * campaign, and its replies keep the leader from stepping down. If only the leader's links are slow, leader-watch.ts replaces it.
  *
  * This is safe because Raft tolerates late and repeated messages, and round 0 confirms no read.
  */

@@ -56,6 +56,11 @@ export class PeerLinks {
     return (this.#transport.receivedUpToMs?.(from) ?? Infinity) < sentMs;
   }
 
+  /** See `PeerTransport.receivedBytes`. */
+  receivedBytes(from: NodeId): number {
+    return this.#transport.receivedBytes?.(from) ?? 0;
+  }
+
   /** Closes all links. New ones come up with a handshake that tells the state by then. */
   restart(): void {
     this.#transport.restart();

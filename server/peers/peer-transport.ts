@@ -192,6 +192,10 @@ export class WebSocketPeers implements PeerTransport {
     return this.#diallers.get(from)?.receivedUpToMs ?? Infinity;
   }
 
+  receivedBytes(from: NodeId): number {
+    return this.#diallers.get(from)?.receivedBytes ?? 0;
+  }
+
   /** Calls no handler any more; resolves when every socket is closed. */
   async close(): Promise<void> {
     const { path = '' } = this.#options;

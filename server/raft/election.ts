@@ -22,13 +22,16 @@ import { findWitness } from './witnesses.js';
 type VoteRequest = Extract<Message, { type: 'voteRequest' }>;
 type VoteReply = Extract<Message, { type: 'voteReply' }>;
 
+/** Election timeouts for which a node abstains after stepping aside. They allow for two split votes. */
+const abstentionTimeouts = 6;
+
 /** Campaigns after an election timeout without a leader. A node that may not campaign only forgets the leader. */
 export function campaignIfDue(core: Core): void {
   const { state, options } = core;
   const waitedTicks = state.tick - state.waitingSinceTick;
   const isDue = waitedTicks >= state.electionTimeoutTicks;
   if (!isDue && !isAlone(membershipOf(state.log), options.id)) return;
-  if (mayCampaign(core)) campaign(core, 'preVote');
+  if (state.tick >= state.abstainsUntilTick && mayCampaign(core)) campaign(core, 'preVote');
   else if (state.role.type === 'follower' && state.role.leader !== null) {
     becomeFollower(core, state.term, null);
   }
@@ -43,6 +46,17 @@ export function onGone(core: Core, peer: NodeId): void {
   if (role.type !== 'follower' || role.leader !== peer) return;
   becomeFollower(core, term, null);
   shortenElectionTimeout(core.state, core.options);
+}
+
+/**
+ * Unlike a transfer, this does not wait until a follower has the whole log. This node has the longest one, so it would win
+ * any election that it started.
+ */
+export function onStepAside(core: Core): void {
+  const { state, options } = core;
+  if (state.role.type !== 'leader') return;
+  becomeFollower(core, state.term, null);
+  state.abstainsUntilTick = state.tick + abstentionTimeouts * options.electionTicks;
 }
 
 /** The leader hands over. Its request replaces the pre-vote, which others would reject. */

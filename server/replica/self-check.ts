@@ -33,6 +33,8 @@ interface SelfCheckParts {
   readonly readers: Readers;
   /** Whether a write waits for disk space, which the status reports separately. */
   readonly isDiskFull: () => boolean;
+  /** Whether no quorum hears the leader promptly. The time of a probe then says nothing about this replica. */
+  readonly isLeaderLate: () => boolean;
 }
 
 interface Probe {
@@ -70,7 +72,8 @@ export class SelfCheck {
       return { kind: 'disk', reason: 'the disk does not complete reads' };
     if (this.#isIsolated) return { kind: 'isolated', reason: 'no contact with a leader' };
     const missingBytes = this.#announcedOffset - this.#parts.store.readableOffset;
-    if (!(this.#isBehind ?? missingBytes > missingBytesMax) || this.#isAlone) return undefined;
+    const isMeasuredBehind = this.#parts.isLeaderLate() ? undefined : this.#isBehind;
+    if (!(isMeasuredBehind ?? missingBytes > missingBytesMax) || this.#isAlone) return undefined;
     return { kind: 'behind', reason: 'the replica lags behind the committed log' };
   }
 

@@ -51,6 +51,11 @@ export function nodeFindings(node: ClusterStatus['nodes'][number], nowMs: number
     add('addressUnreached', `${id} avoids leadership: ${node.addressProblem}`);
   if (node.electionProblem !== undefined && node.votes && admitted)
     add('notElectable', `${id} cannot be elected: ${node.electionProblem}`);
+  if (node.slowLinks === true)
+    add(
+      'slowLinks',
+      `${id} gave up leadership because its peer links were slow; check its network`,
+    );
   if (repairs.bytes > 0)
     add(
       'repaired',

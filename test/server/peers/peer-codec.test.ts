@@ -48,6 +48,7 @@ const kinds: { [Type in PeerMessage['type']]: fc.Arbitrary<object> } = {
   time: record(
     {
       wallMs: integer,
+      lateLeader: record({ term: integer, replaceable: fc.boolean() }),
       sizes: record({ machines: fc.array(record({ cursor: fc.string(), bytes: integer })) }),
     },
     ['wallMs'],
@@ -94,6 +95,8 @@ const kinds: { [Type in PeerMessage['type']]: fc.Arbitrary<object> } = {
   bodies: record({ items }),
   repairRequest: record({ id: integer, offset: integer, bytesMax: integer }),
   repairReply: record({ id: integer, items, lost: fc.boolean() }),
+  sampleRequest: record({ id: integer, length: integer }),
+  sample: record({ id: integer, padding: bytes({ maxLength: 400 }) }),
   admitted: record({ incarnation: integer }),
   superseded: record({ incarnation: integer }),
 };

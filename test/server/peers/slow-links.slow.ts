@@ -112,6 +112,13 @@ t.test("a leader's unfinished message counts as heartbeats, and as in transit", 
   t.same(messages().slice(0, 2), [heartbeat, { ...heartbeat, round: 0 }]);
 });
 
+t.test('the bytes of an unfinished message are counted', async (t) => {
+  const { a, b, hasLarge } = await limitedPair(t);
+  a.send('b', { ...large, piece: Buffer.alloc(15 * 2 ** 20) });
+  await until('a part of the message', () => b.receivedBytes('a') > 50_000);
+  t.notOk(hasLarge());
+});
+
 t.test('the message of a former leader implies no heartbeat', async (t) => {
   const { a, b, messages, hasLarge } = await limitedPair(t);
   a.send('b', heartbeat);

@@ -19,6 +19,8 @@ export interface Fault {
   /** The node's own application would stop with it, so the node gets no callers. */
   readonly stopsProcess?: true;
   readonly isForFollowersOnly?: true;
+  /** A leader with this fault is replaced only after its followers have tested their links. */
+  readonly isSlowLink?: true;
   /** A returned promise must settle by the end of the fault. */
   begin(context: FaultContext): unknown;
 }
@@ -32,6 +34,17 @@ function onEachLink(
         if (other !== victim) cut(cluster.peers, victim.id, other.id);
     },
   };
+}
+
+/** Appends 32 KB/s. */
+async function addBulkWriter({ deployment, recorder }: FaultContext): Promise<void> {
+  const bulk = await deployment.caller('bulk');
+  recorder.repeat(
+    bulk,
+    'log append',
+    () => 250,
+    () => bulk.client.append(Buffer.alloc(8000)),
+  );
 }
 
 export const faults: Readonly<Record<string, Fault>> = {
@@ -57,18 +70,20 @@ export const faults: Readonly<Record<string, Fault>> = {
       victim.diskDelayMs = () => 500 + 1500 * cluster.random.fraction();
     },
   },
+  'slow-uplink': {
+    isSlowLink: true,
+    begin(context) {
+      context.cluster.peers.limitUplink(context.victim.id, 128_000);
+      return addBulkWriter(context);
+    },
+  },
   behind: {
-    isForFollowersOnly: true,
-    async begin({ deployment, cluster, recorder, victim, leader }) {
-      // The node receives 16 KB/s, and this caller alone appends twice as much.
+    async begin(context) {
+      const { cluster, victim, leader } = context;
       cluster.peers.limitBandwidth(victim.id, 128_000);
-      const bulk = await deployment.caller('bulk');
-      recorder.repeat(
-        bulk,
-        'log append',
-        () => 250,
-        () => bulk.client.append(Buffer.alloc(8000)),
-      );
+      await addBulkWriter(context);
+      // A leader receives only acknowledgements, and falls behind only in the logs that it follows.
+      if (victim === leader) return;
       await cluster.sleep(faultMs - 11_000);
       const { commitOffset } = await leader.status();
       await cluster.sleep(10_000);

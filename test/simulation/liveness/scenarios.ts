@@ -13,6 +13,7 @@ import { Workload } from './workload.js';
 
 const followerPauseMsMax = 3000;
 const leaderPauseMsMax = 5000;
+const slowLeaderPauseMsMax = 15_000;
 const beyondAppendsMsMax = 1000;
 
 /** Most pauses begin with the fault. Callers are busiest then, and slow down afterward to save CPU time. */
@@ -27,9 +28,15 @@ export interface ScenarioOptions extends RunOptions {
 export type Scenario = (options: ScenarioOptions) => Promise<Report>;
 
 /** `led` has the workloads whose log the impaired node leads, with `log` for the default log. */
-function limitMsOf(feature: string, led: readonly string[], recorder: Recorder): number {
+function limitMsOf(
+  feature: string,
+  led: readonly string[],
+  recorder: Recorder,
+  fault: Fault,
+): number {
   const log = [namedLog, 'sharded'].find((name) => feature.startsWith(name)) ?? 'log';
   if (!led.includes(log)) return followerPauseMsMax;
+  if (fault.isSlowLink) return slowLeaderPauseMsMax;
   const appends = `${log} append`;
   if (feature === appends) return leaderPauseMsMax;
   // Appends that exceed their own limit do not excuse other features.
@@ -93,7 +100,9 @@ async function impairNode(fault: Fault, role: string, options: ScenarioOptions):
     if (!victim.isRunning) await deployment.startNode(victim);
     await cluster.sleep(2 * calmPeriodMs);
     await workload.finish();
-    const { table, violations } = recorder.report((feature) => limitMsOf(feature, led, recorder));
+    const { table, violations } = recorder.report((feature) =>
+      limitMsOf(feature, led, recorder, fault),
+    );
     return { table: `${title}\n${table}`, violations };
   };
   return cluster.clock.run(run());
