@@ -68,8 +68,10 @@ export class Reachability {
   get fault(): Impairment | undefined {
     const { membership, role } = this.#parts.defaultLog.control.driver;
     let reason = this.#faultyRounds >= graceRounds ? this.#problem : undefined;
-    if (role.leader !== null && role.leader !== this.#id && !membership.voters.includes(this.#id))
-      reason ??= this.obstacleWith(role.leader);
+    // A learner need not be reached: its address may route only to ready nodes.
+    const isLearner = !membership.voters.includes(this.#id);
+    if (isLearner && role.leader !== null && this.#needsAddresses(role.leader))
+      reason ??= this.#obstacle(this.#id, role.leader);
     return reason === undefined ? undefined : { kind: 'unreachable', reason };
   }
 
@@ -87,8 +89,7 @@ export class Reachability {
 
   /** Why a learner and its leader, of which this node is one, cannot work together. */
   obstacleWith(peer: NodeId): string | undefined {
-    if (!this.#peers.includes(peer) || ![this.#id, peer].some((id) => this.#reportOf(id)?.required))
-      return undefined;
+    if (!this.#needsAddresses(peer)) return undefined;
     return this.#obstacle(peer, this.#id) ?? this.#obstacle(this.#id, peer);
   }
 
@@ -157,6 +158,13 @@ export class Reachability {
       if (address !== undefined) targets.set(id, address);
     }
     return targets;
+  }
+
+  /** Whether the peer is connected, and one of the two nodes hosts streams. */
+  #needsAddresses(peer: NodeId): boolean {
+    return (
+      this.#peers.includes(peer) && [this.#id, peer].some((id) => this.#reportOf(id)?.required)
+    );
   }
 
   /** Whether the node leads a log or is a learner. */

@@ -138,14 +138,17 @@ t.test('nodes without streams work and grow although no address is reached', asy
   t.match(await report(), { isClean: true, text: '2 of 5 hosts may be lost' });
 });
 
-t.test('learners with streams are neither promoted nor ready behind a firewall', async (t) => {
+t.test('learners with streams that no node reaches are ready, but not promoted', async (t) => {
   const { site, cluster, report, block, unreadyWithin } = await start(5);
+  await site.pass(1000);
   block(cluster.node('n4'), cluster.node('n5'));
-  t.same(await unreadyWithin(4000), ['n4', 'n5']);
+  t.same(await unreadyWithin(4000), []);
   const promote = () =>
     site.run(site.admin.changeMembers({ type: 'voters', voters: [...all, 'n4', 'n5'] }));
   await t.rejects(promote(), { code: 'CHANGE_REJECTED', message: /client address .* of n4/ });
-  t.match(await report(), { isClean: false, text: /n5 does not vote: n\d cannot reach/ });
+  t.match(await report(), { text: /n5 does not vote: n\d cannot reach/ });
+  for (const id of all) cluster.clients.cutOneWay('n4', cluster.node(id).address, 'request');
+  t.same(await unreadyWithin(4000), ['n4'], 'a learner must reach the leader');
   cluster.clients.heal();
   await site.pass(6000);
   await t.resolves(promote());
