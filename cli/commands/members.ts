@@ -11,7 +11,7 @@ import {
   timeoutOption,
   withClient,
 } from '../shared/command-options.js';
-import { formatTable, printLines } from '../shared/output.js';
+import { formatTable, printLines, warn } from '../shared/output.js';
 import { warnOfRisks } from '../shared/zone-warnings.js';
 
 /** A node that was added has to receive the log before it votes; the command can be repeated. */
@@ -76,8 +76,19 @@ function run(command: Command, ...changes: readonly MemberChange[]): Promise<voi
   return withClient(options, async (client) => {
     const timeoutMs = options.timeout ?? changeTimeoutMs;
     for (const one of changes) await client.changeMembers(one, { timeoutMs });
-    warnOfRisks(defaultLogRisks(await show(client, options)));
+    const nodes = await show(client, options);
+    warnOfRisks(defaultLogRisks(nodes));
+    if (changes.some(({ type }) => type === 'replace')) warn(peersAdvice(nodes));
   });
+}
+
+/** A running cluster ignores an outdated list, so the mistake would show only after a disaster. */
+function peersAdvice(nodes: ClusterStatus['nodes']): string {
+  const voters = nodes.filter(({ votes }) => votes).map(({ id }) => id);
+  return (
+    `update LOGLOG_PEERS or --peers on every node to list ${voters.join(', ')}; ` +
+    'no restart is needed, but a restored cluster cannot grow with an outdated list'
+  );
 }
 
 /** Returns the members that it has printed. */

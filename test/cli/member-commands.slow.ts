@@ -32,6 +32,8 @@ t.test('an operator replaces a node that is down', async (t) => {
     { id: 'n4', votes: true, reachable: true },
   ]);
   t.equal(members.length, 3);
+  const again = await shell.run(['members', 'replace', 'n3', 'n4']);
+  t.match(again, { status: 0, stderr: /update LOGLOG_PEERS .* to list n1, n2, n4;/ });
   await cluster.stopNode('n2');
   await shell.append([], 'after\n');
   t.same(await shell.lines('tail'), ['before', 'after']);
