@@ -1,5 +1,6 @@
-/** Whether a node can do its work, in named checks: for probes, gRPC health checks and `loglog health`. */
+/** Presents the readiness of a node as the named checks of its probes. */
 import { LogLogError } from '../proto/errors.js';
+import { nodeState } from '../proto/node-state.js';
 import type { NodeStatus } from '../proto/service.js';
 
 export interface Check {
@@ -11,7 +12,9 @@ export interface Check {
 /** What a node says of itself, or why it says nothing. Undefined until its log is open. */
 export type KnownStatus = NodeStatus | LogLogError | undefined;
 
-/** Whether clients can work with the node. A node with a full disk still serves reads, so it is ready. */
+/** These are listed even when they pass. */
+const standardChecks = ['log', 'serving', 'leader', 'admitted'];
+
 export function readinessOf(status: KnownStatus): readonly Check[] {
   if (status === undefined) {
     const waiting = 'waits for the log';
@@ -28,32 +31,12 @@ export function readinessOf(status: KnownStatus): readonly Check[] {
       ...['leader', 'admitted'].map((name) => ({ name, problem: unknown })),
     ];
   }
-  const { joiningReplicas = 0, impairment, fault } = status;
-  // A node reports a missing leader as a fault only when an election should have ended.
-  const isElecting = impairment !== undefined && fault === undefined;
-  const hasLeader = status.leader.leader !== undefined;
-  const isNamed = fault !== undefined && (hasLeader || fault.kind !== 'isolated');
-  const joining = 'replicas of named logs are still rejoining';
-  return [
-    { name: 'log' },
-    { name: 'serving' },
-    check('leader', hasLeader || isElecting, 'this node has no known leader'),
-    check(
-      'admitted',
-      status.admitted,
-      status.removed === true
-        ? 'this node was removed from the cluster'
-        : 'the cluster has not admitted this node yet',
-    ),
-    ...(joiningReplicas > 0 ? [{ name: 'replicas', problem: joining }] : []),
-    ...(isNamed ? [{ name: fault.kind, problem: fault.reason }] : []),
-  ];
+  const checks = new Map<string, Check>(standardChecks.map((name) => [name, { name }]));
+  for (const { name, reason } of nodeState(status).unready)
+    checks.set(name, { name, problem: reason });
+  return [...checks.values()];
 }
 
 export function isPassed(checks: readonly Check[]): boolean {
   return checks.every(({ problem }) => problem === undefined);
-}
-
-function check(name: string, isGood: boolean, problem: string): Check {
-  return { name, ...(!isGood && { problem }) };
 }

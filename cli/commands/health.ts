@@ -3,19 +3,18 @@ import type { Command } from 'commander';
 import { Option } from 'commander';
 import { printable } from '../../common/printable.js';
 import type { Client, ClusterStatus } from '../../index.js';
-import { readinessOf } from '../../common/node-checks.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { LogsCheck } from '../../console/backend/checks/catalogue-checks.js';
 import {
-  availabilityProblems,
   dataProblems,
   noLogs,
   notes,
   zoneProblems,
 } from '../../console/backend/checks/catalogue-checks.js';
-import { severityOf, textsOf } from '../../console/backend/checks/finding-kinds.js';
+import { severityOf } from '../../console/backend/checks/finding-kinds.js';
 import { spaceFindings } from '../../console/backend/checks/space-findings.js';
 import { checkLogs, checkSelectedLog } from './status/cluster-check.js';
+import { healthFailure, healthOf, readinessFailure } from './status/health-report.js';
 import type { ClusterOptions, JsonOption } from '../shared/command-options.js';
 import {
   commandOnCluster,
@@ -33,17 +32,12 @@ interface HealthOptions extends ClusterOptions, JsonOption {
   readonly node?: string;
 }
 
-interface NodeHealth {
-  readonly id: string;
-  readonly ready: boolean;
-  readonly problems: readonly string[];
-}
-
 export function healthCommand(): Command {
   return commandOnCluster('health', 'check whether nodes are ready')
     .description(
       'Check whether each node and each named log is ready for clients. Exits with status 3 if one ' +
-        "is not. Archive, retention, space and zone problems are warnings; 'loglog status' fails for those too.",
+        'is not, or if one of several voters has a full disk or lacks a link to another. ' +
+        "Archive, retention, space and zone problems are warnings; 'loglog status' fails for those too.",
     )
     .addOption(logOption())
     .addOption(new Option('--node <id>', 'check this node only'))
@@ -72,13 +66,9 @@ export function healthCommand(): Command {
         ...notes(logs),
       ];
       for (const { text } of warnings) warn(text);
-      const unready = nodes.flatMap(({ id, ready }) => (ready ? [] : [id]));
-      // An unregistered replica serves no clients, and may be a leftover.
-      const faults = textsOf(availabilityProblems({ ...logs, unregistered: [] }));
-      if (options.node === undefined && status.leader === null)
-        faults.unshift('the cluster has no leader');
-      const reason = unready.length > 0 ? unready.join(', ') : faults.join('; ');
-      if (reason !== '') throw new LogLogError('UNAVAILABLE', `not ready: ${reason}`);
+      const failure =
+        options.node === undefined ? healthFailure(status, logs) : readinessFailure(status);
+      if (failure !== undefined) throw new LogLogError('UNAVAILABLE', failure);
     });
 }
 
@@ -90,11 +80,4 @@ async function checkAsked(
 ): Promise<LogsCheck> {
   if (node !== undefined) return noLogs;
   return log === undefined ? checkLogs(client, status, timeoutMs) : checkSelectedLog(log, status);
-}
-
-function healthOf(node: ClusterStatus['nodes'][number]): NodeHealth {
-  const { id } = node;
-  if (!node.reachable) return { id, ready: false, problems: [node.error.message] };
-  const problems = readinessOf(node).flatMap(({ problem }) => problem ?? []);
-  return { id, ready: problems.length === 0, problems };
 }

@@ -112,6 +112,8 @@ t.test('each threshold has its finding', async (t) => {
     certificateExpired: onNode({ resources: { certificateExpiryMs: 999 } }),
     certificateExpiring: onNode({ resources: { certificateExpiryMs: 86_400_000 } }),
     notAdmitted: onNode({ admitted: false }),
+    rejoining: onNode({ joiningReplicas: 1 }),
+    slowLinks: onNode({ slowLinks: true }),
     repaired: onNode({ repairs: { bytes: 1 } }),
     retentionDiffers: onNode({ retentionProblem: 'n2' }),
     noZone: onNode({ zone: 'a' }),

@@ -9,6 +9,7 @@ import { incarnationMutations } from './incarnations-mutants.js';
 import { jobMutations } from './job-mutants.js';
 import { indexMutations } from './index-mutants.js';
 import { keyMutations } from './key-mutants.js';
+import { leaderMutations } from './leader-mutants.js';
 import { linkMutations } from './links-mutants.js';
 import { logMutations } from './log-mutants.js';
 import { disasterMutations } from './disaster-mutants.js';
@@ -383,6 +384,12 @@ export const areas: readonly Area[] = [
       'simulation/liveness/simulation.slow.js',
       'simulation/liveness/leaders.slow.js',
     ],
+  },
+  {
+    name: 'leaders',
+    mutations: leaderMutations,
+    isCore: false,
+    tests: ['simulation/liveness/safe-to-stop.slow.js', 'simulation/liveness/slow-leader.slow.js'],
   },
   {
     name: 'order',

@@ -1,7 +1,7 @@
 /** How many hosts may be lost, and which hosts do not count toward that. */
 import type { ClusterStatus } from '../../../client/calls.js';
-import { isPassed, readinessOf } from '../../../common/node-checks.js';
-import type { GrowthStatus } from '../../../proto/service.js';
+import { nodeState } from '../../../proto/node-state.js';
+import type { GrowthStatus, NodeStatus } from '../../../proto/service.js';
 import type { LogsCheck } from './catalogue-checks.js';
 import type { Finding } from './finding-kinds.js';
 
@@ -12,9 +12,7 @@ export interface FaultTolerance {
 }
 
 export function faultTolerance(status: ClusterStatus, check: LogsCheck): FaultTolerance {
-  const healthy = status.nodes
-    .filter((node) => node.reachable && node.stalled === undefined && isPassed(readinessOf(node)))
-    .map(({ id }) => id);
+  const healthy = connectedNodes(status);
   const voters = status.nodes.filter(({ votes }) => votes).map(({ id }) => id);
   let hosts = status.leader === null ? 0 : spareVoters(voters, healthy);
   let limit = '';
@@ -40,6 +38,14 @@ export function faultTolerance(status: ClusterStatus, check: LogsCheck): FaultTo
   };
 }
 
+/** Such voters serve as long as both reach the leader, but cannot elect another one together. */
+export function linkFindings(status: ClusterStatus): Finding[] {
+  return brokenLinks(status).map(([one, other]) => ({
+    kind: 'disconnected',
+    text: `${one} and ${other} are not connected; check the peer port between them`,
+  }));
+}
+
 /** Outside an automatic growth, a learner or an outdated list of peers is the operator's choice. */
 export function growthFindings(status: ClusterStatus, { logs }: LogsCheck): Finding[] {
   const { nonVoters = [], automatic = false } = growthIn(status) ?? {};
@@ -59,6 +65,31 @@ export function growthFindings(status: ClusterStatus, { logs }: LogsCheck): Find
       text: `log ${log.name} has not been copied to the new nodes yet`,
     })),
   ];
+}
+
+function countedNodes({ nodes }: ClusterStatus): NodeStatus[] {
+  return nodes
+    .filter((node) => node.reachable)
+    .filter((node) => nodeState(node).uncounted.length === 0);
+}
+
+/** Both ends must report the link, since one of them may have just started. */
+function brokenLinks(status: ClusterStatus): (readonly [string, string])[] {
+  const silent = new Map(
+    countedNodes(status).map(({ nodeId, peerLinks }) => [nodeId, peerLinks?.silent ?? []]),
+  );
+  return [...silent].flatMap(([one, others]) =>
+    others
+      .filter((other) => one < other && silent.get(other)?.includes(one))
+      .map((other) => [one, other] as const),
+  );
+}
+
+/** The nodes that count, without one end of each broken link. */
+function connectedNodes(status: ClusterStatus): string[] {
+  const ids = new Set(countedNodes(status).map(({ nodeId }) => nodeId));
+  for (const [one, other] of brokenLinks(status)) if (ids.has(one)) ids.delete(other);
+  return [...ids];
 }
 
 function spareVoters(voters: readonly string[], working: readonly string[]): number {

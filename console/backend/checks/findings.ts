@@ -8,12 +8,12 @@ import {
   notes,
   zoneProblems,
 } from './catalogue-checks.js';
-import { growthFindings } from './fault-tolerance.js';
+import { growthFindings, linkFindings } from './fault-tolerance.js';
 import type { Finding } from './finding-kinds.js';
 import { findingsOfKind, severityOf } from './finding-kinds.js';
 import { jobFindings } from './job-checks.js';
 import { archiveIn } from './log-checks.js';
-import { faultFindings, nodeFindings } from './node-checks.js';
+import { nodeFindings, stateFindings } from './node-checks.js';
 import { salvageAdvice } from './shard-checks.js';
 import { spaceFindings } from './space-findings.js';
 
@@ -24,7 +24,8 @@ const noLeader =
 export function findingsOf(status: ClusterStatus, check: LogsCheck, nowMs = Date.now()): Finding[] {
   const findings = [
     ...status.nodes.flatMap((node) => nodeFindings(node, nowMs)),
-    ...faultFindings(status),
+    ...stateFindings(status),
+    ...linkFindings(status),
     ...growthFindings(status, check),
     ...availabilityProblems(check),
     ...(check.shards ?? []),

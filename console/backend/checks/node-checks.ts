@@ -1,6 +1,8 @@
 /** The findings about single nodes. Thresholds match deploy/alerts.yml. */
 import type { ClusterStatus } from '../../../client/calls.js';
 import { formatElapsed, formatSize } from '../../../common/wording.js';
+import type { Condition } from '../../../proto/node-state.js';
+import { nodeState } from '../../../proto/node-state.js';
 import type { Finding } from './finding-kinds.js';
 
 const certificateMsMin = 14 * 86_400_000;
@@ -11,14 +13,35 @@ const freeBytesMin = 20 * 2 ** 30;
 
 const certificateRemedy = 'replace its certificate files, which needs no restart';
 
-/** Without a leader, every node is isolated, which is reported once for the cluster. */
-export function faultFindings({ nodes, leader }: ClusterStatus): Finding[] {
-  return nodes.flatMap((node): Finding[] => {
-    if (!node.reachable || node.fault === undefined) return [];
-    const { kind, reason } = node.fault;
-    if (kind === 'isolated' && (leader === null || !node.admitted)) return [];
-    return [{ kind: 'impaired', text: `${node.id} is not ready (${kind}): ${reason}` }];
+/** Why nodes do not count toward a quorum. */
+export function stateFindings({ nodes, leader }: ClusterStatus): Finding[] {
+  return nodes.flatMap((node) => {
+    const conditions = node.reachable ? nodeState(node).uncounted : [];
+    // Isolation follows from a missing leader or admission, which has a finding of its own.
+    const isExplained = leader === null || conditions.some(({ type }) => type === 'unadmitted');
+    return conditions
+      .filter(({ type, name }) => !isExplained || (type !== 'leaderless' && name !== 'isolated'))
+      .map((condition) => findingOf(node.id, condition));
   });
+}
+
+function findingOf(id: string, { type, name, reason }: Condition): Finding {
+  switch (type) {
+    case 'full':
+      return { kind: 'readOnly', text: `${id} is read-only: ${reason}` };
+    case 'unadmitted':
+      return {
+        kind: 'notAdmitted',
+        text: `${id} does not vote until a quorum of the other nodes has admitted it`,
+      };
+    case 'rejoining':
+      return { kind: 'rejoining', text: `${id} is not ready yet: ${reason}` };
+    case 'leaderless':
+      return { kind: 'impaired', text: `${id} is not ready (isolated): no contact with a leader` };
+    case 'faulty':
+    case 'impaired':
+      return { kind: 'impaired', text: `${id} is not ready (${name}): ${reason}` };
+  }
 }
 
 export function nodeFindings(node: ClusterStatus['nodes'][number], nowMs: number): Finding[] {
@@ -31,8 +54,10 @@ export function nodeFindings(node: ClusterStatus['nodes'][number], nowMs: number
   } = resources ?? {};
   const findings: Finding[] = [];
   const add = (kind: Finding['kind'], text: string): void => void findings.push({ kind, text });
-  if (stalled !== undefined) add('readOnly', `${id} is read-only: ${stalled}`);
-  else if (diskFreeBytes < Math.min(freeBytesMin, freeFractionMin * diskTotalBytes))
+  if (
+    stalled === undefined &&
+    diskFreeBytes < Math.min(freeBytesMin, freeFractionMin * diskTotalBytes)
+  )
     add(
       'lowDiskSpace',
       `${id} has ${formatSize(diskFreeBytes)} of free disk space; delete data or add disk space`,
@@ -45,8 +70,6 @@ export function nodeFindings(node: ClusterStatus['nodes'][number], nowMs: number
       'certificateExpiring',
       `the certificate of ${id} expires in ${formatElapsed(validMs)}; ${certificateRemedy}`,
     );
-  if (!admitted)
-    add('notAdmitted', `${id} does not vote until a quorum of the other nodes has admitted it`);
   if (node.addressProblem !== undefined && node.fault?.kind !== 'unreachable')
     add('addressUnreached', `${id} avoids leadership: ${node.addressProblem}`);
   if (node.electionProblem !== undefined && node.votes && admitted)

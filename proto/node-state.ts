@@ -1,0 +1,74 @@
+/**
+ * Decides what the status of a node means. The probes, `loglog health`, `loglog status`, the console and the client all
+ * derive their answers from `nodeState`. docs/operations/monitoring.md#node-states shows the same table.
+ */
+import type { NodeStatus } from './service.js';
+
+/**
+ * What a node can still do under each condition. Clients avoid a node at once, because that is cheap. Readiness ends only
+ * when a fault has lasted. A node counts if it can be relied on for a quorum that writes.
+ */
+const consequences = {
+  leaderless: { isPreferred: false, isReady: false, counts: false },
+  unadmitted: { isPreferred: false, isReady: false, counts: false },
+  rejoining: { isPreferred: true, isReady: false, counts: false },
+  faulty: { isPreferred: true, isReady: false, counts: false },
+  impaired: { isPreferred: false, isReady: true, counts: true },
+  full: { isPreferred: true, isReady: true, counts: false },
+} as const;
+
+export interface Condition {
+  readonly type: keyof typeof consequences;
+  /** The name of the readiness check, or the kind of the impairment. */
+  readonly name: string;
+  readonly reason: string;
+}
+
+/** Each list has the conditions that are to blame, and is empty for a healthy node. */
+export interface NodeState {
+  /** Why clients prefer another node. */
+  readonly avoided: readonly Condition[];
+  /** Why the node cannot serve. */
+  readonly unready: readonly Condition[];
+  /** Why the node does not count toward a quorum that can write. Includes `unready`. */
+  readonly uncounted: readonly Condition[];
+}
+
+export type StateFields = Pick<
+  NodeStatus,
+  'leader' | 'admitted' | 'removed' | 'joiningReplicas' | 'impairment' | 'fault' | 'stalled'
+>;
+
+export function nodeState(status: StateFields): NodeState {
+  const conditions = conditionsOf(status);
+  return {
+    avoided: conditions.filter(({ type }) => !consequences[type].isPreferred),
+    unready: conditions.filter(({ type }) => !consequences[type].isReady),
+    uncounted: conditions.filter(({ type }) => !consequences[type].counts),
+  };
+}
+
+function conditionsOf(status: StateFields): Condition[] {
+  const { leader, admitted, removed, joiningReplicas = 0, impairment, fault, stalled } = status;
+  const conditions: Condition[] = [];
+  const add = (type: Condition['type'], name: string, reason: string): void =>
+    void conditions.push({ type, name, reason });
+  // A missing leader becomes a fault when an election should have ended. Releases before 0.11.0 report neither field.
+  const isElecting = impairment !== undefined && fault === undefined;
+  const isLeaderless = leader.leader === undefined && !isElecting;
+  if (isLeaderless) add('leaderless', 'leader', 'this node has no known leader');
+  if (!admitted) {
+    const reason =
+      removed === true
+        ? 'this node was removed from the cluster'
+        : 'the cluster has not admitted this node yet';
+    add('unadmitted', 'admitted', reason);
+  }
+  if (joiningReplicas > 0)
+    add('rejoining', 'replicas', 'replicas of named logs are still rejoining');
+  if (fault !== undefined && !(isLeaderless && fault.kind === 'isolated'))
+    add('faulty', fault.kind, fault.reason);
+  if (impairment !== undefined) add('impaired', impairment.kind, impairment.reason);
+  if (stalled !== undefined) add('full', 'space', stalled);
+  return conditions;
+}
