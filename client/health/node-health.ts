@@ -10,6 +10,7 @@
 import type { Clock, Timer } from '../../common/clock.js';
 import { Metronome } from '../../common/metronome.js';
 import { LogLogError } from '../../proto/errors.js';
+import { nodeState } from '../../proto/node-state.js';
 import type { NodeStatus } from '../../proto/service.js';
 import { checkMs } from './status-requests.js';
 import type { TransferSource } from './transfers.js';
@@ -236,9 +237,11 @@ export class NodeHealth {
   }
 }
 
-/** Completes a sentence about the node. Releases before 0.11.0 report no impairment. */
-function problemIn({ admitted, leader, impairment }: NodeStatus): string | undefined {
-  if (!admitted) return 'has not been admitted to the cluster';
-  if (impairment !== undefined) return `is impaired: ${impairment.reason}`;
-  return leader.leader === undefined ? 'is impaired: no contact with a leader' : undefined;
+/** Completes a sentence about the node. */
+function problemIn(status: NodeStatus): string | undefined {
+  const { avoided } = nodeState(status);
+  if (avoided.some(({ type }) => type === 'unadmitted'))
+    return 'has not been admitted to the cluster';
+  const condition = avoided.at(-1);
+  return condition && `is impaired: ${condition.reason}`;
 }
