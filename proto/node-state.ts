@@ -15,6 +15,7 @@ const consequences = {
   faulty: { isPreferred: true, isReady: false, counts: false },
   impaired: { isPreferred: false, isReady: true, counts: true },
   full: { isPreferred: true, isReady: true, counts: false },
+  slowDisk: { isPreferred: true, isReady: true, counts: false },
 } as const;
 
 export interface Condition {
@@ -36,7 +37,14 @@ export interface NodeState {
 
 export type StateFields = Pick<
   NodeStatus,
-  'leader' | 'admitted' | 'removed' | 'joiningReplicas' | 'impairment' | 'fault' | 'stalled'
+  | 'leader'
+  | 'admitted'
+  | 'removed'
+  | 'joiningReplicas'
+  | 'impairment'
+  | 'fault'
+  | 'stalled'
+  | 'slowDisk'
 >;
 
 export function nodeState(status: StateFields): NodeState {
@@ -70,5 +78,6 @@ function conditionsOf(status: StateFields): Condition[] {
     add('faulty', fault.kind, fault.reason);
   if (impairment !== undefined) add('impaired', impairment.kind, impairment.reason);
   if (stalled !== undefined) add('full', 'space', stalled);
+  if (status.slowDisk === true) add('slowDisk', 'disk', 'writes to its disk stall repeatedly');
   return conditions;
 }

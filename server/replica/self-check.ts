@@ -22,6 +22,9 @@ const probesPerDelay = 4;
 /** An impairment is lasting after this many further delays. By then, an election has normally ended. */
 const lastingDelays = 2;
 
+/** A disk is slow if its writes have stalled twice within this many delays. */
+const slowDiskDelays = 15;
+
 /** A replica that has just found a leader is behind without a measurement if it lacks more than this. */
 const missingBytesMax = 2 ** 20;
 
@@ -55,6 +58,8 @@ export class SelfCheck {
   #lastProbe = { startTick: -Infinity, offset: 0 };
   /** Undefined from the loss of the leader until the next probe has ended or is late. */
   #isBehind: boolean | undefined;
+  /** The ticks at which the last two stalls of writes were detected. */
+  #stallTicks = { last: -Infinity, previous: -Infinity };
   #impairedTicks = 0;
   #hasServed = false;
   #hasWarned = false;
@@ -84,6 +89,12 @@ export class SelfCheck {
     return impairment?.kind === 'behind' ? undefined : impairment?.reason;
   }
 
+  /** Such a disk is never impaired for long, but may save each vote too late for its election. */
+  get hasSlowDisk(): boolean {
+    if (this.#isAlone) return false;
+    return this.#tick - this.#stallTicks.previous < slowDiskDelays * this.#delayTicks;
+  }
+
   noteAnnounced(commitOffset: number): void {
     this.#announcedOffset = Math.max(this.#announcedOffset, commitOffset);
   }
@@ -92,6 +103,8 @@ export class SelfCheck {
     const { store, readers } = this.#parts;
     this.#tick += 1;
     this.#writes.tick(this.#isWriting, store.durableOffset);
+    if (this.#writes.ticks === this.#delayTicks)
+      this.#stallTicks = { last: this.#tick, previous: this.#stallTicks.last };
     this.#reads.tick(readers.diskReads.running > 0, readers.diskReads.completed);
     if (this.#isIsolated || this.#isAlone) this.#probe = this.#isBehind = undefined;
     else this.#measureLag();

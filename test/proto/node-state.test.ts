@@ -27,6 +27,7 @@ const rows: readonly (readonly [string, Partial<StateFields>, string, string, st
   ['a fault of a later release', { fault: { kind: 'new', reason: 'x' } }, '', 'new', 'new'],
   ['not admitted', { admitted: false }, 'admitted', 'admitted', 'admitted'],
   ['rejoining', { joiningReplicas: 1 }, '', 'replicas', 'replicas'],
+  ['a slow disk', { slowDisk: true }, '', '', 'disk'],
   ['a full disk', { stalled: 'the disk is full' }, '', '', 'space'],
 ];
 

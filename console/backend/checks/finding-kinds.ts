@@ -65,6 +65,7 @@ export const findingKinds = {
   notElectable: notice('Node cannot be elected', 'troubleshooting.md#blocked-election'),
   nonVoter: notice('Host does not vote', nonVoter),
   addressUnreached: notice('Client address unreachable', 'troubleshooting.md#impaired-node'),
+  slowDisk: notice('Slow disk', 'troubleshooting.md#no-leader'),
   slowLinks: notice('Slow peer links', 'troubleshooting.md#slow-leader'),
   repaired: notice('Corrupt data was repaired', 'troubleshooting.md#data-corruption'),
   replicationBehind: notice('Replication is behind', 'troubleshooting.md#replication-lag'),

@@ -29,6 +29,8 @@ function findingOf(id: string, { type, name, reason }: Condition): Finding {
   switch (type) {
     case 'full':
       return { kind: 'readOnly', text: `${id} is read-only: ${reason}` };
+    case 'slowDisk':
+      return { kind: 'slowDisk', text: `${id} may be too slow for an election: ${reason}` };
     case 'unadmitted':
       return {
         kind: 'notAdmitted',

@@ -2,6 +2,7 @@
 import t from 'tap';
 import { checkLogs } from '../../../cli/commands/status/cluster-check.js';
 import { healthFailure } from '../../../cli/commands/status/health-report.js';
+import { noLogs } from '../../../console/backend/checks/catalogue-checks.js';
 import { diceOf } from '../../../testing/seeded-random.js';
 import type { SimulatedNode } from '../../../testing/simulated-cluster.js';
 import { SimulatedCluster } from '../../../testing/simulated-cluster.js';
@@ -63,7 +64,7 @@ for (const seed of seeds(1, 24))
             inject(each, node, pick(each.nodes.filter((other) => other !== node)));
           }
         });
-        if (failure !== undefined) return void t.match(failure, /n\d/, 'health names a node');
+        if (failure !== undefined) return void t.match(failure, /n\d|no leader/, 'health says why');
         cluster.node(`n${stopped}`).kill();
         await t.resolves(cluster.clock.run(client.append('last')), `without n${stopped}`);
       }
@@ -85,3 +86,23 @@ for (const [name, verdict, tolerance] of verdicts)
     const report = await cluster.clock.run(statusReport(client, 1000));
     t.match(report, { isClean: failure === undefined, text: tolerance });
   });
+
+t.test('a follower whose disk stalls repeatedly counts again after it has recovered', async (t) => {
+  const { cluster, client } = await impaired(1, 3, faults.none);
+  const { clock } = cluster;
+  const [follower] = cluster.others(await cluster.leader());
+  const verdict = async (): Promise<string | undefined> =>
+    healthFailure(await clock.run(client.status()), noLogs);
+  const stall = async (): Promise<void> => {
+    const endMs = clock.monotonicMs() + 1500;
+    follower.diskDelayMs = () => Math.max(0, endMs - clock.monotonicMs());
+    await clock.run(client.append('x'));
+    await clock.pass(3000);
+  };
+  await stall();
+  t.equal(await verdict(), undefined, 'one stall is tolerated');
+  await stall();
+  t.match(await verdict(), `not safe to stop a node: ${follower.id} may be too slow`);
+  await clock.pass(15_000);
+  t.equal(await verdict(), undefined);
+});
