@@ -53,6 +53,9 @@ export class Reachability {
       clusterId: parts.defaultLog.identity.clusterId,
       roundMs: Math.max(roundMsMin, parts.settings.electionTimeoutMs / 2),
       targets: () => this.#targets(),
+      isUrgent: (id) => this.#isUrgent(id),
+      hasPeerFailure: () =>
+        this.#peers.some((id) => this.#reportOf(id)?.results.some(({ problem }) => problem)),
       onRound: () => this.#endRound(),
     });
   }
@@ -65,8 +68,10 @@ export class Reachability {
   get fault(): Impairment | undefined {
     const { membership, role } = this.#parts.defaultLog.control.driver;
     let reason = this.#faultyRounds >= graceRounds ? this.#problem : undefined;
-    if (role.leader !== null && role.leader !== this.#id && !membership.voters.includes(this.#id))
-      reason ??= this.obstacleWith(role.leader);
+    // A learner need not be reached: its address may route only to ready nodes.
+    const isLearner = !membership.voters.includes(this.#id);
+    if (isLearner && role.leader !== null && this.#needsAddresses(role.leader))
+      reason ??= this.#obstacle(this.#id, role.leader);
     return reason === undefined ? undefined : { kind: 'unreachable', reason };
   }
 
@@ -84,8 +89,7 @@ export class Reachability {
 
   /** Why a learner and its leader, of which this node is one, cannot work together. */
   obstacleWith(peer: NodeId): string | undefined {
-    if (!this.#peers.includes(peer) || ![this.#id, peer].some((id) => this.#reportOf(id)?.required))
-      return undefined;
+    if (!this.#needsAddresses(peer)) return undefined;
     return this.#obstacle(peer, this.#id) ?? this.#obstacle(this.#id, peer);
   }
 
@@ -154,6 +158,21 @@ export class Reachability {
       if (address !== undefined) targets.set(id, address);
     }
     return targets;
+  }
+
+  /** Whether the peer is connected, and one of the two nodes hosts streams. */
+  #needsAddresses(peer: NodeId): boolean {
+    return (
+      this.#peers.includes(peer) && [this.#id, peer].some((id) => this.#reportOf(id)?.required)
+    );
+  }
+
+  /** Whether the node leads a log or is a learner. */
+  #isUrgent(id: NodeId): boolean {
+    const { driver, capacity } = this.#parts.defaultLog.control;
+    if (id === driver.role.leader || !driver.membership.voters.includes(id)) return true;
+    const replicas = capacity.reports.get(id)?.host?.replicas ?? [];
+    return replicas.some(({ leading }) => leading !== undefined);
   }
 
   #addressOf(node: NodeId): string | undefined {

@@ -59,6 +59,8 @@ export class PeerDialler {
   #closed = false;
   /** See `PeerTransport.receivedUpToMs`. A pong queues behind everything that the peer has sent before. */
   receivedUpToMs: number = Infinity;
+  /** The bytes from the peer on all connections, including those of an unfinished message. */
+  receivedBytes = 0;
 
   /** Dials at once, and again whenever the connection is lost. */
   constructor(peer: NodeId, address: string, options: ConnectionOptions, handlers: PeerHandlers) {
@@ -221,7 +223,10 @@ export class PeerDialler {
       this.receivedUpToMs = clock.monotonicMs();
       closeWhenSilent(websocket, socket, this.#options, true);
       // This listener follows that of ws, which emits the frames of a chunk synchronously.
-      socket.on('data', () => heartbeats.afterChunk());
+      socket.on('data', (chunk: Buffer) => {
+        this.receivedBytes += chunk.length;
+        heartbeats.afterChunk();
+      });
     });
   }
 
@@ -242,7 +247,8 @@ export class PeerDialler {
     const { clientAddress, incarnation, process, startTerm, term, durableOffset } = hello;
     this.#process = process;
     if (clientAddress !== '') this.#handlers.onAddress(this.#peer, clientAddress);
-    const state = { incarnation, process, startTerm, term, durableOffset };
+    const committed = hello.committed && { committed: hello.committed };
+    const state = { incarnation, process, startTerm, term, durableOffset, ...committed };
     this.#handlers.onHandshake(this.#peer, state, hello.versionMax);
     return hello;
   }

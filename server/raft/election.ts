@@ -5,7 +5,7 @@
 import { isAdmitted, isDiskStalled, isNamedByLog, send } from './core.js';
 import type { Candidate, Core } from './core.js';
 import { becomeLeader } from './leader.js';
-import { durableEnd, membershipOf } from './raft-log.js';
+import { durableEnd, isUpToDate, membershipOf } from './raft-log.js';
 import { isAlone, isQuorum, isVoter } from './quorum.js';
 import {
   becomeFollower,
@@ -17,9 +17,13 @@ import {
 } from './role.js';
 import { termMax } from './types.js';
 import type { Message, NodeId } from './types.js';
+import { findWitness } from './witnesses.js';
 
 type VoteRequest = Extract<Message, { type: 'voteRequest' }>;
 type VoteReply = Extract<Message, { type: 'voteReply' }>;
+
+/** Election timeouts for which a node abstains after stepping aside. They allow for two split votes. */
+const abstentionTimeouts = 6;
 
 /** Campaigns after an election timeout without a leader. A node that may not campaign only forgets the leader. */
 export function campaignIfDue(core: Core): void {
@@ -27,7 +31,7 @@ export function campaignIfDue(core: Core): void {
   const waitedTicks = state.tick - state.waitingSinceTick;
   const isDue = waitedTicks >= state.electionTimeoutTicks;
   if (!isDue && !isAlone(membershipOf(state.log), options.id)) return;
-  if (mayCampaign(core)) campaign(core, 'preVote');
+  if (state.tick >= state.abstainsUntilTick && mayCampaign(core)) campaign(core, 'preVote');
   else if (state.role.type === 'follower' && state.role.leader !== null) {
     becomeFollower(core, state.term, null);
   }
@@ -42,6 +46,17 @@ export function onGone(core: Core, peer: NodeId): void {
   if (role.type !== 'follower' || role.leader !== peer) return;
   becomeFollower(core, term, null);
   shortenElectionTimeout(core.state, core.options);
+}
+
+/**
+ * Unlike a transfer, this does not wait until a follower has the whole log. This node has the longest one, so it would win
+ * any election that it started.
+ */
+export function onStepAside(core: Core): void {
+  const { state, options } = core;
+  if (state.role.type !== 'leader') return;
+  becomeFollower(core, state.term, null);
+  state.abstainsUntilTick = state.tick + abstentionTimeouts * options.electionTicks;
 }
 
 /** The leader hands over. Its request replaces the pre-vote, which others would reject. */
@@ -66,7 +81,7 @@ export function onVoteRequest(core: Core, from: NodeId, request: VoteRequest): v
   if (request.term < state.term || (hasLiveLeader(core) && !request.transfer)) {
     return reply(core, from, preVote, state.term, false);
   }
-  const granted = (isNewer || canVoteFor(core, from)) && isUpToDate(core, request);
+  const granted = (isNewer || canVoteFor(core, from)) && isEligible(core, request);
   // A pre-vote only asks what the answer would be. It changes neither term, vote nor timeout, so a node that
   // cannot win disrupts no other node, however often it asks.
   if (preVote) return reply(core, from, true, granted ? request.term : state.term, granted);
@@ -125,6 +140,7 @@ function advanceCampaign(core: Core, candidate: Candidate): void {
  */
 function mayCampaign(core: Core): boolean {
   const { term, log } = core.state;
+  if (findWitness(core.state, durableEnd(log)) !== undefined) return false;
   const isAble = isAdmitted(core.state) && !isDiskStalled(core) && term < termMax;
   return isAble && isNamedByLog(core) && isVoter(membershipOf(log), core.options.id);
 }
@@ -149,14 +165,11 @@ function canVoteFor(core: Core, candidate: NodeId): boolean {
 
 /**
  * Only a candidate whose log is at least as up to date as this node's gets its vote, so every leader has all
- * that is committed (Raft paper, section 5.4.1). The last term decides before the length: a deposed leader
- * may hold many batches that no other node has, and would lack what was committed since. Both sides count
- * only what is synced, because a crash can take the rest away.
+ * that is committed (Raft paper, section 5.4.1). Both sides count only what is synced, because a crash can take
+ * the rest away.
  */
-function isUpToDate(core: Core, request: VoteRequest): boolean {
-  const own = durableEnd(core.state.log);
-  if (request.lastTerm !== own.lastTerm) return request.lastTerm > own.lastTerm;
-  return request.endOffset >= own.endOffset;
+function isEligible({ state }: Core, request: VoteRequest): boolean {
+  return isUpToDate(request, durableEnd(state.log)) && findWitness(state, request) === undefined;
 }
 
 function reply(core: Core, to: NodeId, preVote: boolean, term: number, granted: boolean): void {

@@ -22,6 +22,9 @@ const probesPerDelay = 4;
 /** An impairment is lasting after this many further delays. By then, an election has normally ended. */
 const lastingDelays = 2;
 
+/** A disk is slow if its writes have stalled twice within this many delays. */
+const slowDiskDelays = 15;
+
 /** A replica that has just found a leader is behind without a measurement if it lacks more than this. */
 const missingBytesMax = 2 ** 20;
 
@@ -33,6 +36,8 @@ interface SelfCheckParts {
   readonly readers: Readers;
   /** Whether a write waits for disk space, which the status reports separately. */
   readonly isDiskFull: () => boolean;
+  /** Whether no quorum hears the leader promptly. The time of a probe then says nothing about this replica. */
+  readonly isLeaderLate: () => boolean;
 }
 
 interface Probe {
@@ -53,6 +58,8 @@ export class SelfCheck {
   #lastProbe = { startTick: -Infinity, offset: 0 };
   /** Undefined from the loss of the leader until the next probe has ended or is late. */
   #isBehind: boolean | undefined;
+  /** The ticks at which the last two stalls of writes were detected. */
+  #stallTicks = { last: -Infinity, previous: -Infinity };
   #impairedTicks = 0;
   #hasServed = false;
   #hasWarned = false;
@@ -70,7 +77,8 @@ export class SelfCheck {
       return { kind: 'disk', reason: 'the disk does not complete reads' };
     if (this.#isIsolated) return { kind: 'isolated', reason: 'no contact with a leader' };
     const missingBytes = this.#announcedOffset - this.#parts.store.readableOffset;
-    if (!(this.#isBehind ?? missingBytes > missingBytesMax) || this.#isAlone) return undefined;
+    const isMeasuredBehind = this.#parts.isLeaderLate() ? undefined : this.#isBehind;
+    if (!(isMeasuredBehind ?? missingBytes > missingBytesMax) || this.#isAlone) return undefined;
     return { kind: 'behind', reason: 'the replica lags behind the committed log' };
   }
 
@@ -81,6 +89,12 @@ export class SelfCheck {
     return impairment?.kind === 'behind' ? undefined : impairment?.reason;
   }
 
+  /** Such a disk is never impaired for long, but may save each vote too late for its election. */
+  get hasSlowDisk(): boolean {
+    if (this.#isAlone) return false;
+    return this.#tick - this.#stallTicks.previous < slowDiskDelays * this.#delayTicks;
+  }
+
   noteAnnounced(commitOffset: number): void {
     this.#announcedOffset = Math.max(this.#announcedOffset, commitOffset);
   }
@@ -89,6 +103,8 @@ export class SelfCheck {
     const { store, readers } = this.#parts;
     this.#tick += 1;
     this.#writes.tick(this.#isWriting, store.durableOffset);
+    if (this.#writes.ticks === this.#delayTicks)
+      this.#stallTicks = { last: this.#tick, previous: this.#stallTicks.last };
     this.#reads.tick(readers.diskReads.running > 0, readers.diskReads.completed);
     if (this.#isIsolated || this.#isAlone) this.#probe = this.#isBehind = undefined;
     else this.#measureLag();

@@ -48,6 +48,7 @@ const kinds: { [Type in PeerMessage['type']]: fc.Arbitrary<object> } = {
   time: record(
     {
       wallMs: integer,
+      lateLeader: record({ term: integer, replaceable: fc.boolean() }),
       sizes: record({ machines: fc.array(record({ cursor: fc.string(), bytes: integer })) }),
     },
     ['wallMs'],
@@ -94,6 +95,8 @@ const kinds: { [Type in PeerMessage['type']]: fc.Arbitrary<object> } = {
   bodies: record({ items }),
   repairRequest: record({ id: integer, offset: integer, bytesMax: integer }),
   repairReply: record({ id: integer, items, lost: fc.boolean() }),
+  sampleRequest: record({ id: integer, length: integer }),
+  sample: record({ id: integer, padding: bytes({ maxLength: 400 }) }),
   admitted: record({ incarnation: integer }),
   superseded: record({ incarnation: integer }),
 };
@@ -173,6 +176,7 @@ t.test('a hello is decoded as it was encoded, and no other message is one', asyn
     startTerm: integer,
     term: integer,
     durableOffset: fc.option(integer),
+    committed: record({ lastTerm: integer, endOffset: integer }),
   });
   fc.assert(
     fc.property(hello, (sent) => deepStrictEqual(decodePeerHello(encodePeerHello(sent)), sent)),
