@@ -98,6 +98,7 @@ const commits = {
   '0.8.0': '186bf65a8aad8a29f158468da58a1547de8e633d',
   '0.9.1': '9d27a8c110aa24445a3e9fc4bf7c5e57650c6b9b',
   '0.10.0': '5a497a66d515c63008a005be9896825e709e3903',
+  '0.11.0': 'a8e6e64e17c1334c056ad60aead1193e8a3e232a',
 };
 
 export type Version = keyof typeof commits;
@@ -105,7 +106,7 @@ export type Version = keyof typeof commits;
 export const versions = Object.keys(commits) as Version[];
 
 /** The release from which users upgrade to the current code. */
-export const lastVersion: Version = '0.10.0';
+export const lastVersion: Version = '0.11.0';
 
 /** `text` is a version, or at least seven digits of its commit. */
 export function findVersion(text: string): Version | undefined {
