@@ -209,6 +209,20 @@ export class FrozenPages {
     return (this.#current = this.#unread.pop());
   }
 
+  /** The page that has the key, unless the view has passed it. */
+  pageWith(key: string): KeyPage | undefined {
+    let [low, high] = [0, this.#unread.length];
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      const page = this.#unread[middle] as KeyPage;
+      const at = page.find(key);
+      if (at >= 0) return page;
+      if (at === ~0) low = middle + 1;
+      else high = middle;
+    }
+    return (this.#current?.find(key) ?? ~0) >= 0 ? this.#current : undefined;
+  }
+
   close(): void {
     while (this.next() !== undefined);
   }

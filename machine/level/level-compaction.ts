@@ -21,8 +21,6 @@ export interface CompactionParts {
   readonly keyPrefix: string;
   /** The approximate size of the keys and values that the database has now. */
   readonly liveBytes: () => number;
-  /** An open snapshot keeps deleted data in the tables. */
-  readonly hasSnapshots: () => boolean;
 }
 
 export class LevelCompaction {
@@ -37,7 +35,7 @@ export class LevelCompaction {
     this.#parts = parts;
   }
 
-  /** Call after a write, and when a snapshot is closed. */
+  /** Call after a write. */
   review(): void {
     this.#isDue = true;
     // LevelDB reports a failed compaction again with the next write.
@@ -56,10 +54,9 @@ export class LevelCompaction {
       this.#isDue = false;
       const excessBytes = await this.#measure();
       if (excessBytes <= 0) this.#excessBytes = 0;
-      if (excessBytes <= this.#excessBytes || this.#parts.hasSnapshots()) continue;
+      if (excessBytes <= this.#excessBytes) continue;
       await this.#compact();
-      const isUndisturbed = !this.#isDue && !this.#parts.hasSnapshots();
-      this.#excessBytes = isUndisturbed ? Math.max(0, 2 * (await this.#measure())) : 0;
+      this.#excessBytes = this.#isDue ? 0 : Math.max(0, 2 * (await this.#measure()));
     }
   }
 

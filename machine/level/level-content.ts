@@ -7,7 +7,6 @@ import type { StoredValue } from '../store/state-disk.js';
 import type { Head, ValueRecord } from './level-records.js';
 import { checksumOf, decodeRecord, keyPrefix } from './level-records.js';
 import type { Source } from './level-source.js';
-import { verifyShadowed } from './shadowed-records.js';
 import type { ValueFiles } from './value-files.js';
 
 /** Reads the whole database, and verifies it against the sum in its head. Throws StoreDamaged. */
@@ -42,19 +41,12 @@ export function locateValues(source: Source, files: ValueFiles, index: KeyIndex)
     for (let at = 0; at < page.count; at += 1) {
       if (!isInFile(page.numberAt(at))) continue;
       const [key, checksum] = [page.keyAt(at), checksumIn(page.numberAt(at))];
-      const verify = (stored: Buffer | undefined): void => {
-        const record = stored && decodeRecord(key, stored);
-        // An outdated location would let the file of the current one be deleted.
-        if (record?.checksum !== checksum)
-          throw new StoreDamaged('a value does not match its checksum');
-        if ('location' in record) locate(files, key, record);
-      };
       const stored = source.get(keyPrefix + key);
-      try {
-        verify(stored);
-      } catch (error) {
-        verifyShadowed(error, { source, key: keyPrefix + key }, verify);
-      }
+      const record = stored && decodeRecord(key, stored);
+      // An outdated location would let the file of the current one be deleted.
+      if (record?.checksum !== checksum)
+        throw new StoreDamaged('a value does not match its checksum');
+      if ('location' in record) locate(files, key, record);
     }
   }
 }

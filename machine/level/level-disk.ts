@@ -7,7 +7,8 @@
  *
  * LevelDB cannot be written after a failed write. If the disk was full, the next write therefore opens it again, and
  * first repeats the failed batch, which the index and the value files already reflect. While LevelDB lacks the space to
- * open, level-reader.ts reads its files, and writes fail.
+ * open, level-reader.ts reads its files, and writes fail. It also serves the reads while LevelDB is reopened to shorten its
+ * manifest.
  */
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -20,38 +21,44 @@ import { absent, isInlineText } from '../index/index-entry.js';
 import { KeyIndex } from '../index/key-index.js';
 import type { SavePolicy } from '../index/saved-index.js';
 import { SavedIndex } from '../index/saved-index.js';
+import { KeptRecords } from './kept-records.js';
 import type { EncodedChanges } from './level-batch.js';
 import { batchOptions, encodeChanges, operation } from './level-batch.js';
 import { LevelCompaction } from './level-compaction.js';
 import { locateValues, scan, verifiedValue } from './level-content.js';
+import { LevelSnapshot } from './level-snapshot.js';
 import type { Source } from './level-source.js';
-import { markerPrefix, openSource } from './level-source.js';
+import { fileSource, openSource } from './level-source.js';
 import type { Database } from './level-database.js';
 import { destroyDatabase, explainedByDamage } from './level-database.js';
-import { decodeHead, encodeHead, formats, headKey, keyPrefix } from './level-records.js';
-import { hasSpaceToOpen } from './level-space.js';
+import {
+  decodeHead,
+  encodeHead,
+  formats,
+  headKey,
+  keyPrefix,
+  markerPrefix,
+} from './level-records.js';
+import { hasSpaceToOpen, HistoryLimit } from './level-space.js';
 import { ReadAhead } from './read-ahead.js';
-import { RepeatedOperations } from './repeated-operations.js';
-import { verifyShadowed } from './shadowed-records.js';
 import { StoreDirectory } from './store-directory.js';
 import { indexFilesIn } from './store-files.js';
 import type { Change, DiskSnapshot, StateDisk, StoredValue } from '../store/state-disk.js';
 import type { StateMetadata } from '../store/state-store.js';
 import { initialMetadata } from '../store/state-store.js';
-import type { Pin } from './value-files.js';
 import { ValueFiles } from './value-files.js';
 import { TableCheck } from './level-tables.js';
 
 /** A store may vanish because its whole data directory is being emptied. By this time, the node has noticed that. */
 const deletionMsUsual = 1000;
 
-const reopenedDuringCopy = 'a full disk interrupted the snapshot';
-
 export interface LevelOptions {
   /** A read from a table that is not open takes several times as long. */
   readonly openTablesMax?: number | undefined;
   /** Tests replace it. */
   readonly savePolicy?: SavePolicy;
+  /** Tests lower it. */
+  readonly historyBytesMax?: number;
 }
 
 interface Batch {
@@ -75,13 +82,16 @@ export class LevelDisk implements StateDisk {
   #source: Source | undefined;
   #compaction: LevelCompaction | undefined;
   #tables: TableCheck | undefined;
-  readonly #repeated = new RepeatedOperations(() => this.#files.pins.size > 0 && !this.#isClosed);
+  readonly #history: HistoryLimit;
+  readonly #snapshots = new Set<LevelSnapshot>();
+  /** Numbers their temporary files. */
+  #snapshotCount = 0;
   #lastBatch = 0;
   /** The stamp of the last batch; undefined if a release before 0.4.0 has written that. */
   #stamp: string | undefined;
   #allowsValueFiles = false;
   #hasValueFiles = false;
-  /** Writes, and the housekeeping between them, run one at a time. Never rejects. */
+  /** Writes, housekeeping and iterators run one at a time. Never rejects. */
   #last: Promise<unknown> = Promise.resolve();
   #isTidying = false;
   /** Why the database cannot be written, and the batch that it may lack. */
@@ -115,6 +125,7 @@ export class LevelDisk implements StateDisk {
     this.#owner = owner;
     this.#files = new ValueFiles(join(directory.location, 'values'));
     this.#options = options;
+    this.#history = new HistoryLimit(options.historyBytesMax);
     this.#saved = new SavedIndex(indexFilesIn(directory), directory.location, options.savePolicy);
   }
 
@@ -129,21 +140,23 @@ export class LevelDisk implements StateDisk {
 
   snapshot(): DiskSnapshot {
     if (this.outage !== undefined) throw this.outage;
-    const source = this.#open;
-    const ahead = source.database && new ReadAhead(source.database);
-    const pin: Pin = { lastFile: this.#files.lastFile, from: '' };
-    this.#files.pins.add(pin);
+    const path = join(this.#directory.location, `kept-${this.#snapshotCount++}`);
+    const snapshot = new LevelSnapshot(this.index.keys.freeze(), new KeptRecords(path));
+    const ahead = new ReadAhead((work) => this.#inTurn(() => work(this.#database)));
+    this.#snapshots.add(snapshot);
+    // A write in progress may still move values to a new file.
+    void this.#inTurn(async () => (snapshot.lastFile = this.#files.lastFile));
     return {
-      read: (key, entry) => {
-        pin.from = key;
-        if (source === this.#source) return this.#read(key, entry, ahead);
-        // LevelDB was opened again, and has only the current values.
-        if (entry === this.index.entryOf(key)) return this.read(key);
-        throw new StoreFailure(reopenedDuringCopy, true);
-      },
+      read: (key, entry) =>
+        this.#read(
+          key,
+          entry,
+          snapshot.take(key) ?? ahead.take(keyPrefix + key, isInlineText(entry)),
+        ),
       close: () => {
-        this.#files.pins.delete(pin);
-        ahead?.close();
+        this.#snapshots.delete(snapshot);
+        ahead.close();
+        void this.#inTurn(() => snapshot.close());
         this.#tidySoon();
       },
     };
@@ -177,7 +190,6 @@ export class LevelDisk implements StateDisk {
   }
 
   async #replaceWithEmpty(): Promise<void> {
-    this.#repeated.clear();
     await this.#closeDatabase();
     await destroyDatabase(this.#directory.location);
     await this.#files.clear();
@@ -211,9 +223,7 @@ export class LevelDisk implements StateDisk {
   async close(): Promise<void> {
     this.#isClosed = true;
     await this.#last;
-    // Without them, the worst outcome is a rebuild.
-    if (this.#repeated.isDue)
-      await this.#exclusively(() => this.#repeatAll()).catch(() => undefined);
+    for (const snapshot of this.#snapshots) await snapshot.close();
     await this.#tables?.close();
     // A successor replays the changes in about the time that a save would take.
     if (this.#stamp !== undefined && this.#isSettled && !isTerminating())
@@ -224,14 +234,15 @@ export class LevelDisk implements StateDisk {
     await this.#directory.close();
   }
 
-  async #repeatAll(): Promise<void> {
-    while (this.#repeated.isDue && this.#failure === undefined)
-      await this.#write([], this.applied, this.metadata);
-  }
-
   get #open(): Source {
     assert(this.#source !== undefined, 'a damaged store is cleared before it is used');
     return this.#source;
+  }
+
+  get #database(): Database {
+    const { database } = this.#open;
+    assert(database !== undefined, 'a store has recovered before it is written');
+    return database;
   }
 
   async #closeDatabase(): Promise<void> {
@@ -244,6 +255,7 @@ export class LevelDisk implements StateDisk {
     const tables = (this.#tables = await TableCheck.begin(this.#directory.location));
     const source = await openSource(this.#directory, this.#options.openTablesMax);
     this.#source = source;
+    this.#history.reset();
     try {
       await this.#readContent(source, tables);
     } catch (error) {
@@ -278,7 +290,6 @@ export class LevelDisk implements StateDisk {
       keyPrefix,
       keys: this.index.keys,
       liveBytes: () => this.index.bytes - this.#files.liveBytes,
-      hasSnapshots: () => this.#files.pins.size > 0,
     });
   }
 
@@ -289,34 +300,53 @@ export class LevelDisk implements StateDisk {
     if (this.outage === undefined && !(await hasSpaceToOpen(this.#directory.name))) throw error;
     this.outage ??= new StoreFailure(error, true);
     await this.#closeDatabase();
-    const source = await openSource(this.#directory, this.#options.openTablesMax);
-    this.#source = source;
-    this.#compaction = source.database && this.#compactionOf(source.database);
-    // LevelDB has not locked the files meanwhile.
-    const hasFailedBatch = batch !== undefined && source.lastBatch === this.#lastBatch + 1;
-    if (source.lastBatch !== this.#lastBatch && !hasFailedBatch)
-      throw new StoreDamaged('its files have changed while the disk was full');
-    this.outage = undefined;
-    if (source.shortage !== undefined) throw source.shortage;
-    this.#lastBatch = source.lastBatch;
+    await this.#reopen(batch);
     this.#failure = undefined;
     if (batch !== undefined) await this.#commit(batch);
   }
 
-  #read(key: string, entry: IndexEntry, ahead?: ReadAhead): StoredValue {
+  /** Reopens the database if its manifest and LOG have reached their limit. Reads continue meanwhile. */
+  async #limitHistory(): Promise<void> {
+    if (!(await this.#history.needsReopening(this.#directory.location).catch(() => false))) return;
+    const database = this.#database;
+    // This range is empty, so it only flushes the write-ahead log, which the reader would have to load.
+    await database.compactRange('~', '~');
+    const files = await fileSource(this.#directory).catch(() => undefined);
+    // A compaction has deleted one of the files. The next check tries again.
+    if (files?.lastBatch !== this.#lastBatch) return;
+    await this.#compaction?.close();
+    this.#source = files;
+    try {
+      await database.close();
+      await this.#reopen();
+    } catch (error) {
+      this.#failure = { error };
+      throw error;
+    }
+  }
+
+  /** `batch` has failed, so the database may or may not have it. */
+  async #reopen(batch?: Batch): Promise<void> {
+    const source = await openSource(this.#directory, this.#options.openTablesMax);
+    this.#source = source;
+    this.#history.reset();
+    this.#compaction = source.database && this.#compactionOf(source.database);
+    // LevelDB has not locked the files meanwhile.
+    const hasFailedBatch = batch !== undefined && source.lastBatch === this.#lastBatch + 1;
+    if (source.lastBatch !== this.#lastBatch && !hasFailedBatch)
+      throw new StoreDamaged('its files have changed while it was being reopened');
+    this.outage = undefined;
+    if (source.shortage !== undefined) throw source.shortage;
+    this.#lastBatch = source.lastBatch;
+  }
+
+  /** Without `record`, reads the one that the database has now. */
+  #read(key: string, entry: IndexEntry, record?: StoredValue): StoredValue {
     const obstacle = this.damage ?? this.outage;
     if (obstacle !== undefined) throw obstacle;
     try {
-      const [source, at, isText] = [this.#open, keyPrefix + key, isInlineText(entry)];
-      const snapshot = ahead?.snapshot;
-      const stored = ahead?.take(at, isText) ?? source[isText ? 'getText' : 'get'](at, snapshot);
-      try {
-        return verifiedValue(key, entry, stored, this.#files);
-      } catch (error) {
-        return verifyShadowed(error, { source, key: at, snapshot }, (record) =>
-          verifiedValue(key, entry, record, this.#files),
-        );
-      }
+      const stored = record ?? this.#open[isInlineText(entry) ? 'getText' : 'get'](keyPrefix + key);
+      return verifiedValue(key, entry, stored, this.#files);
     } catch (error) {
       throw this.#noted(error);
     }
@@ -332,11 +362,20 @@ export class LevelDisk implements StateDisk {
     return explained;
   }
 
+  /** For work that changes files. */
   #exclusively(work: () => Promise<void>): Promise<void> {
-    const done = this.#last
-      .then(() => this.#directory.checkLocation())
-      .then(work)
-      .catch((error: unknown) => Promise.reject(this.#noted(error)));
+    return this.#inTurn(async () => {
+      try {
+        this.#directory.checkLocation();
+        await work();
+      } catch (error) {
+        throw this.#noted(error);
+      }
+    });
+  }
+
+  #inTurn<Result>(work: () => Promise<Result>): Promise<Result> {
+    const done = this.#last.then(work);
     this.#last = done.catch(() => undefined);
     return done;
   }
@@ -349,6 +388,8 @@ export class LevelDisk implements StateDisk {
     // Housekeeping stops at damage, and no read may ever report what it has found.
     if (this.damage !== undefined) throw this.damage;
     if (this.#failure !== undefined) await this.#recover(this.#failure.error, this.#failure.batch);
+    await this.#limitHistory();
+    for (const snapshot of this.#snapshots) await snapshot.keep(changes, this.#database);
     const usesFiles = (this.#allowsValueFiles || this.#hasValueFiles) && this.#files.hasCapacity;
     const encoded = await encodeChanges(changes, this.index, this.#files, usesFiles);
     this.#hasValueFiles ||= encoded.hasValueFiles;
@@ -361,15 +402,12 @@ export class LevelDisk implements StateDisk {
     const format = this.#hasValueFiles ? formats.valueFiles : plain;
     const head = encodeHead({ format, owner: this.#owner, applied, metadata, sum: this.index.sum });
     const stamp = stampOf(this.#lastBatch + 1, head);
-    const operations = this.#repeated.before(
-      changes.operations.concat(
-        operation(headKey, head),
-        operation(markerPrefix + this.#lastBatch, undefined),
-        operation(markerPrefix + (this.#lastBatch + 1), Buffer.alloc(0)),
-      ),
+    const operations = changes.operations.concat(
+      operation(headKey, head),
+      operation(markerPrefix + this.#lastBatch, undefined),
+      operation(markerPrefix + (this.#lastBatch + 1), Buffer.alloc(0)),
     );
-    const { database } = this.#open;
-    assert(database !== undefined, 'a store has recovered before it is written');
+    const database = this.#database;
     await this.#saved.append(changes, stamp);
     try {
       await database.batch<string, StoredValue>(operations, batchOptions);
@@ -378,7 +416,6 @@ export class LevelDisk implements StateDisk {
       this.#failure = { error, batch };
       throw error;
     }
-    this.#repeated.record(operations);
     this.#lastBatch += 1;
     this.applied = applied;
     this.metadata = metadata;
@@ -404,14 +441,14 @@ export class LevelDisk implements StateDisk {
     this.#exclusively(() => this.#tidy()).catch(() => undefined);
   }
 
-  /** Deletes unused value files, empties the sparsest one if there is much dead data, and writes due repetitions. */
+  /** Deletes unused value files, and empties the sparsest one if there is much dead data. */
   async #tidy(): Promise<void> {
     this.#isTidying = false;
     if (this.#failure !== undefined || this.damage !== undefined) return;
-    await this.#files.removeUnused();
+    await this.#files.removeUnused(this.#snapshots);
     if (this.#isClosed) return;
     const keys = this.#files.keysToMove();
-    if (keys.length === 0 && !this.#repeated.isDue) return;
+    if (keys.length === 0) return;
     const changes = keys.map((key) => [key, this.read(key)] as const);
     await this.#write(changes, this.applied, this.metadata);
     this.#tidySoon();

@@ -1,6 +1,6 @@
 /**
- * Reads the files of a closed LevelDB. LevelDB itself must write a table and a manifest to open, so on a full disk this
- * class stands in for it. It changes no file, and the files must not change while it is in use.
+ * Reads the files of a LevelDB, and stands in for it while it is closed: during a reopening, and on a full disk, where it
+ * cannot write the table and the manifest that it needs to open. It changes no file, and no batch may be written meanwhile.
  *
  * The data is a list of sorted runs: the write-ahead logs, each table of level 0, and each further level (LevelDB's
  * doc/impl.md). Only the first is in memory, as it is in LevelDB. Of the entries of one key, the highest sequence number
@@ -9,6 +9,7 @@
 import { closeSync, fstatSync, openSync, readFileSync, readSync } from 'node:fs';
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { ownedCopy } from '../../proto/owned-bytes.js';
 import { StoreDamaged } from '../failures.js';
 import type { BlockRange } from './level-blocks.js';
@@ -21,6 +22,12 @@ const levelCount = 7;
 
 /** LevelDB keeps as many tables open. */
 const cachedIndexesMax = 64;
+
+/** Each further attempt of a point read means that another compaction has ended during the previous one. */
+const attemptsMax = 100;
+
+/** A search lets the process do other work after this many keys. */
+const sliceKeys = 4096;
 
 /** Exceeds every sequence number, since the write-ahead logs are newer than the tables. */
 const recentSequence = 2n ** 56n;
@@ -38,7 +45,7 @@ export class LevelReader {
   /** The content of the write-ahead logs. */
   readonly #recent: ReadonlyMap<string, Buffer | undefined>;
   /** The tables of one run do not overlap, and are in the order of their keys. */
-  readonly #runs: readonly (readonly Table[])[];
+  #runs: readonly (readonly Table[])[];
   readonly #indexes = new Map<Table, readonly IndexedBlock[]>();
 
   /** A directory without a database is empty. */
@@ -57,22 +64,6 @@ export class LevelReader {
     return new LevelReader(directory, recent, runsOf(tables));
   }
 
-  /**
-   * The values of a key that lie below an older entry of it, newest first. The database may be open, in which case a
-   * compaction can delete a table meanwhile. Throws ENOENT then, and StoreDamaged.
-   */
-  static shadowedValues(directory: string, text: string): Buffer[] {
-    const reader = new LevelReader(directory, new Map(), runsOf(readManifest(directory).tables));
-    const shadowed: Entry[] = [];
-    let oldest = recentSequence;
-    for (const entry of reader.#tableEntriesOf(storedKey(text))) {
-      const [, , sequence] = entry;
-      if (sequence > oldest) shadowed.push(entry);
-      else oldest = sequence;
-    }
-    return shadowed.sort(byKeyThenAge).flatMap(([, value]) => value ?? []);
-  }
-
   private constructor(
     directory: string,
     recent: ReadonlyMap<string, Buffer | undefined>,
@@ -86,9 +77,7 @@ export class LevelReader {
   /** The caller owns the result. Throws StoreDamaged. */
   get(text: string): Buffer | undefined {
     const key = storedKey(text);
-    const value = this.#recent.has(key)
-      ? this.#recent.get(key)
-      : this.#tableEntriesOf(key).sort(byKeyThenAge)[0]?.[1];
+    const value = this.#recent.has(key) ? this.#recent.get(key) : this.#tableValueOf(key);
     return value && ownedCopy(value);
   }
 
@@ -102,20 +91,46 @@ export class LevelReader {
       recent.sort(byKeyThenAge).values(),
       ...this.#runs.map((run) => this.#entriesOf(run, from)),
     ];
-    const heads = runs.map((run) => run.next().value);
-    for (;;) {
-      let least: Entry | undefined;
-      for (const head of heads)
-        if (head && (least === undefined || byKeyThenAge(head, least) < 0)) least = head;
-      if (least === undefined) return;
-      const [key, value] = least;
-      for (const [i, run] of runs.entries())
-        while (heads[i]?.[0] === key) heads[i] = run.next().value;
-      if (value !== undefined) yield [Buffer.from(key, 'latin1').toString(), value];
+    for (const entries of groupedByKey(runs)) {
+      const [key, value] = entries.sort(byKeyThenAge)[0] as Entry;
+      if (value !== undefined) yield [textOf(key), value];
     }
   }
 
-  /** In the order in which LevelDB's point read meets them. */
+  /**
+   * The keys with an entry below an older one, and those that a compaction can bring into that state, because their
+   * entries are split between two tables of a level. Level 0 has neither. Throws StoreDamaged.
+   */
+  async misplacedKeys(): Promise<string[]> {
+    const levels = this.#runs.filter(([table]) => table !== undefined && table.level > 0);
+    const keys = new Set(levels.flatMap(splitKeysOf));
+    const runs = levels.map((level) => {
+      const others = levels.filter((other) => other !== level);
+      const tables = level.filter((table) => others.some((other) => overlaps(other, table)));
+      return this.#entriesOf(tables, '');
+    });
+    let count = 0;
+    for (const entries of groupedByKey(runs)) {
+      const [key, , topSequence] = entries[0] as Entry;
+      if (entries.some(([, , sequence]) => sequence > topSequence)) keys.add(key);
+      if (++count % sliceKeys === 0) await nextTurn();
+    }
+    return Array.from(keys, textOf);
+  }
+
+  /** While LevelDB closes or opens, it can replace tables and the manifest. The new ones have the same content. */
+  #tableValueOf(key: string): Buffer | undefined {
+    for (let attempt = 1; ; attempt += 1) {
+      try {
+        if (attempt > 1) this.#runs = runsOf(readManifest(this.#directory).tables);
+        return this.#tableEntriesOf(key).sort(byKeyThenAge)[0]?.[1];
+      } catch (error) {
+        const isReplaced = (error as NodeJS.ErrnoException).code === 'ENOENT';
+        if (!isReplaced || attempt === attemptsMax) throw error;
+      }
+    }
+  }
+
   #tableEntriesOf(key: string): Entry[] {
     const found: Entry[] = [];
     for (const run of this.#runs) {
@@ -176,6 +191,35 @@ function byKeyThenAge([key, , sequence]: Entry, [otherKey, , otherSequence]: Ent
 
 function storedKey(text: string): string {
   return Buffer.from(text).toString('latin1');
+}
+
+function textOf(key: string): string {
+  return Buffer.from(key, 'latin1').toString();
+}
+
+/** Merges sorted runs. Yields all entries of each key, in the order of the runs. */
+function* groupedByKey(runs: readonly Iterator<Entry, void>[]): Generator<Entry[], void> {
+  const cursors = runs.map((run) => ({ run, head: run.next().value }));
+  for (;;) {
+    let key: string | undefined;
+    for (const { head } of cursors) if (head && (key === undefined || head[0] < key)) key = head[0];
+    if (key === undefined) return;
+    const entries: Entry[] = [];
+    for (const cursor of cursors) {
+      for (; cursor.head?.[0] === key; cursor.head = cursor.run.next().value)
+        entries.push(cursor.head);
+    }
+    yield entries;
+  }
+}
+
+function splitKeysOf(level: readonly Table[]): string[] {
+  return level.filter(({ first }, at) => first === level[at - 1]?.last).map(({ first }) => first);
+}
+
+function overlaps(level: readonly Table[], { first, last }: Table): boolean {
+  const table = level[firstReaching(level, first)];
+  return table !== undefined && table.first <= last;
 }
 
 function runsOf(tables: readonly Table[]): Table[][] {

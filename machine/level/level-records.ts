@@ -11,6 +11,7 @@ import type { ValueLocation } from './value-files.js';
 /** The key of the head sorts before those of the state. */
 export const headKey = 'head';
 export const keyPrefix = 'k:';
+export const markerPrefix = 'batch:';
 
 /**
  * Formats of the head. Version 0.1.0 ignores the version of the state, so it must not open one that was upgraded, and
@@ -90,14 +91,6 @@ export function encodeLocated(isJson: boolean, checksum: number, location: Value
   record.writeUInt32LE(location.length, 11);
   record.writeUInt32LE(checksum, 15);
   return record;
-}
-
-export function isLocated(record: StoredValue): boolean {
-  return (
-    typeof record !== 'string' &&
-    record.length === locatedBytes &&
-    ((record[0] ?? 0) & fileBit) !== 0
-  );
 }
 
 /** Throws StoreDamaged. The checksum of inline bytes is computed, and the caller must compare it. */

@@ -1,34 +1,30 @@
-/** The content of a store: through LevelDB or, if that lacks the disk space to open, directly from its files. */
+/** The content of a store: through LevelDB or, while that is closed, directly from its files. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { isDiskFull, StoreDamaged, StoreFailure } from '../failures.js';
 import type { Database } from './level-database.js';
-import { openDatabase } from './level-database.js';
 import { LevelReader } from './level-reader.js';
+import { markerPrefix } from './level-records.js';
+import { openRepaired } from './shadowed-records.js';
 import type { StoreDirectory } from './store-directory.js';
 
-export const markerPrefix = 'batch:';
 const markerRange = { gte: markerPrefix, lt: 'batch;' };
 
 /** A scan proceeds in slices, between which the process does other work. */
 const sliceEntriesMax = 10_000;
 const sliceBytesMax = 2 ** 20;
 
-export type LevelSnapshot = ReturnType<Database['snapshot']>;
-
 type Slice = readonly (readonly [key: string, value: Buffer])[];
 
 export interface Source {
-  /** The path of the files. */
-  readonly location: string;
-  /** Undefined if the files are read directly. They do not change then, so reads need no snapshot. */
+  /** Undefined if the files are read directly. */
   readonly database: Database | undefined;
   /** Why LevelDB has failed to open. */
   readonly shortage?: StoreFailure;
   /** The number of the last batch when the source was opened. */
   readonly lastBatch: number;
-  get(key: string, snapshot?: LevelSnapshot): Buffer | undefined;
+  get(key: string): Buffer | undefined;
   /** For a record that is text. A string is cheaper than a buffer, but a source may return either. */
-  getText(key: string, snapshot?: LevelSnapshot): string | Buffer | undefined;
+  getText(key: string): string | Buffer | undefined;
   entries(from: string): AsyncIterable<Slice>;
 }
 
@@ -38,34 +34,28 @@ export async function openSource(
   openTablesMax?: number,
 ): Promise<Source> {
   try {
-    return await databaseSource(directory, await openDatabase(directory, openTablesMax));
+    return await databaseSource(await openRepaired(directory, openTablesMax));
   } catch (error) {
     if (!isDiskFull(error)) throw error;
     const shortage = new StoreFailure((error as Error).cause ?? error, true);
     // Only LevelDB decides that its files are damaged, because the store is then rebuilt.
-    return fileSource(directory, shortage).catch(() => Promise.reject(error));
+    return { ...(await fileSource(directory).catch(() => Promise.reject(error))), shortage };
   }
 }
 
-async function databaseSource({ location }: StoreDirectory, database: Database): Promise<Source> {
+async function databaseSource(database: Database): Promise<Source> {
   // classic-level 3.0.0 truncates a string key if a multi-byte character crosses the end of its reused buffer.
-  const read = <Value>(
-    key: string,
-    valueEncoding: string,
-    snapshot?: LevelSnapshot,
-  ): Value | undefined =>
+  const read = <Value>(key: string, valueEncoding: string): Value | undefined =>
     database.getSync<Buffer, Value>(Buffer.from(key), {
       keyEncoding: 'buffer',
       valueEncoding,
-      snapshot,
     });
   try {
     return {
-      location,
       database,
       lastBatch: await markedBatch(database),
-      get: (key, snapshot) => read<Buffer>(key, 'buffer', snapshot),
-      getText: (key, snapshot) => read<string>(key, 'utf8', snapshot),
+      get: (key) => read<Buffer>(key, 'buffer'),
+      getText: (key) => read<string>(key, 'utf8'),
       entries: (from) => databaseSlices(database, from),
     };
   } catch (error) {
@@ -74,14 +64,13 @@ async function databaseSource({ location }: StoreDirectory, database: Database):
   }
 }
 
-async function fileSource({ location }: StoreDirectory, shortage: StoreFailure): Promise<Source> {
+/** Nothing may be written while the result is in use. */
+export async function fileSource({ location }: StoreDirectory): Promise<Source> {
   const reader = await LevelReader.open(location);
   const [first, second] = reader.entries(markerPrefix);
   const keys = [first, second].flatMap((entry) => entry?.[0] ?? []);
   return {
-    location,
     database: undefined,
-    shortage,
     lastBatch: checkedMarker(keys.filter((key) => key.startsWith(markerPrefix))) ?? 0,
     get: (key) => reader.get(key),
     getText: (key) => reader.get(key),

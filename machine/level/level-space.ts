@@ -1,4 +1,4 @@
-/** The disk space that opening a LevelDB takes. */
+/** The disk space that opening a LevelDB takes, and that it frees. */
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { makeDirectories } from '../../common/directories.js';
@@ -8,15 +8,50 @@ import { isDiskFull, StoreFailure } from '../failures.js';
 /** Beyond copies of the write-ahead log and the manifest. */
 const openingSlackBytes = 256 * 2 ** 10;
 
+/** The manifest and LOG may together exceed twice their initial size by this much. */
+const historyBytesMax = 4 * 2 ** 20;
+const batchesPerCheck = 16;
+
 /** Opening turns the write-ahead log into a table, and rewrites the manifest. */
 export async function hasSpaceToOpen(directory: string): Promise<boolean> {
-  let bytes = openingSlackBytes;
+  const bytes = openingSlackBytes + (await sizeOfFiles(directory, /\.log$|^MANIFEST-/));
+  return (await spaceOf(directory)).freeBytes >= bytes;
+}
+
+/** LevelDB records every compaction in its manifest and in the file LOG. Only an opening starts new ones. */
+export class HistoryLimit {
+  readonly #growthBytesMax: number;
+  #batches = 0;
+  /** The size at the first check. A new manifest lists all tables, so it is large in a large store. */
+  #initialBytes: number | undefined;
+
+  constructor(growthBytesMax: number = historyBytesMax) {
+    this.#growthBytesMax = growthBytesMax;
+  }
+
+  /** Call after an opening. */
+  reset(): void {
+    this.#batches = 0;
+    this.#initialBytes = undefined;
+  }
+
+  /** Call once for each batch. */
+  async needsReopening(directory: string): Promise<boolean> {
+    if (this.#batches++ % batchesPerCheck !== 0) return false;
+    const bytes = await sizeOfFiles(directory, /^LOG$|^MANIFEST-/);
+    this.#initialBytes ??= bytes;
+    return bytes > 2 * this.#initialBytes + this.#growthBytesMax && hasSpaceToOpen(directory);
+  }
+}
+
+async function sizeOfFiles(directory: string, names: RegExp): Promise<number> {
+  let bytes = 0;
   for (const name of await readdir(directory)) {
-    if (!/\.log$|^MANIFEST-/.test(name)) continue;
+    if (!names.test(name)) continue;
     // LevelDB may have deleted the file meanwhile.
     bytes += (await stat(join(directory, name)).catch(() => undefined))?.size ?? 0;
   }
-  return (await spaceOf(directory)).freeBytes >= bytes;
+  return bytes;
 }
 
 /** classic-level would create it too and reports any other failure, but mistakes a quota for a missing parent. */

@@ -3,7 +3,6 @@
  * asynchronous and the reads are not, so it runs ahead of them. A key that it has not delivered needs a point read.
  */
 import type { StoredValue } from '../store/state-disk.js';
-import type { LevelSnapshot } from './level-source.js';
 import type { Database } from './level-database.js';
 
 /** More would not be read before V8 moves them to the old generation. */
@@ -14,9 +13,11 @@ const slicesMax = 3;
 
 type Slice = readonly (readonly [key: string, record: StoredValue])[];
 
+/** Runs the work while nothing is written, because each iterator holds a snapshot of LevelDB (shadowed-records.ts). */
+type BetweenWrites = (work: (database: Database) => Promise<Slice>) => Promise<Slice>;
+
 export class ReadAhead {
-  readonly snapshot: LevelSnapshot;
-  readonly #database: Database;
+  readonly #betweenWrites: BetweenWrites;
   readonly #slices: Slice[] = [];
   /** The position in the first slice. */
   #at = 0;
@@ -27,9 +28,8 @@ export class ReadAhead {
   /** idle → fetching → idle; either → ended, at the end of the database, after a failure, or on `close`. */
   #state: 'idle' | 'fetching' | 'ended' = 'idle';
 
-  constructor(database: Database) {
-    this.#database = database;
-    this.snapshot = database.snapshot();
+  constructor(betweenWrites: BetweenWrites) {
+    this.#betweenWrites = betweenWrites;
   }
 
   /** Drops the entries before the key. */
@@ -52,7 +52,6 @@ export class ReadAhead {
   close(): void {
     this.#state = 'ended';
     this.#slices.length = 0;
-    void this.snapshot.close();
   }
 
   async #fetch(): Promise<void> {
@@ -61,9 +60,13 @@ export class ReadAhead {
     const valueEncoding = this.#needsBytes ? 'buffer' : 'utf8';
     this.#needsBytes = false;
     while (this.#slices.length < slicesMax) {
-      const after = this.#after;
+      let after = '';
       // A point read reports the failure.
-      const slice = await this.#sliceAfter(after, valueEncoding).catch(() => []);
+      const slice = await this.#betweenWrites((database) => {
+        // Point reads may have advanced during the wait.
+        after = this.#after;
+        return sliceAfter(database, after, valueEncoding);
+      }).catch(() => []);
       const last = slice.at(-1)?.[0];
       if (last === undefined || this.#state !== 'fetching') return void (this.#state = 'ended');
       this.#slices.push(slice);
@@ -71,19 +74,17 @@ export class ReadAhead {
     }
     this.#state = 'idle';
   }
+}
 
-  /** Each slice has its own iterator, because an open one keeps LevelDB from deleting tables. */
-  async #sliceAfter(gt: string, valueEncoding: string): Promise<Slice> {
-    const iterator = this.#database.iterator<string, StoredValue>({
-      gt,
-      snapshot: this.snapshot,
-      valueEncoding,
-      highWaterMarkBytes: sliceBytesMax,
-    });
-    try {
-      return await iterator.nextv(sliceEntriesMax);
-    } finally {
-      await iterator.close();
-    }
+async function sliceAfter(database: Database, gt: string, valueEncoding: string): Promise<Slice> {
+  const iterator = database.iterator<string, StoredValue>({
+    gt,
+    valueEncoding,
+    highWaterMarkBytes: sliceBytesMax,
+  });
+  try {
+    return await iterator.nextv(sliceEntriesMax);
+  } finally {
+    await iterator.close();
   }
 }

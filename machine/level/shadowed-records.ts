@@ -1,56 +1,102 @@
 /**
- * Finds a record that LevelDB's point read misses (https://github.com/google/leveldb/issues/320).
+ * Repairs what the LevelDB snapshots of releases before 0.12.0 have left (https://github.com/google/leveldb/issues/320).
  *
  * While a snapshot is open, a compaction keeps several entries of one key, and can split them between two tables. LevelDB
  * 1.20, which classic-level contains, may later move only the table with the newer entries to the next level. A point read
- * then stops at the older entry. The checksum in the index reveals that, and also identifies the right record.
+ * then stops at the older entry, and a deletion can be dropped as obsolete. Writing the newest entry again removes both risks.
+ *
+ * The search reads most tables, so it runs only if another release may have opened the database. Every opening replaces
+ * the file CURRENT, and a marker file identifies the last one that this release has created.
  */
-import { ownedCopy } from '../../proto/owned-bytes.js';
-import { StoreDamaged } from '../failures.js';
+import { readFile, rm, stat, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { assignOwner } from '../../common/file-owner.js';
+import { LogLogError } from '../../proto/errors.js';
+import { StoreDamaged, StoreFailure } from '../failures.js';
+import type { Operation } from './level-batch.js';
+import { batchOptions, operation } from './level-batch.js';
+import type { Database } from './level-database.js';
+import { openDatabase } from './level-database.js';
 import { LevelReader } from './level-reader.js';
-import type { LevelSnapshot, Source } from './level-source.js';
+import { markerPrefix } from './level-records.js';
+import type { StoreDirectory } from './store-directory.js';
+import { inUseRemedy } from './store-directory.js';
 
-/** An attempt fails if a compaction ends during it. */
-const attemptsMax = 5;
+const markerName = 'opened';
 
-export interface PointRead {
-  readonly source: Source;
-  /** With its prefix. */
-  readonly key: string;
-  readonly snapshot?: LevelSnapshot | undefined;
+interface Repair {
+  readonly operations: Operation[];
+  /** The key of the last batch's marker, which any later batch deletes. */
+  readonly batchKey: string | undefined;
 }
 
-/**
- * Call after `verify` has rejected the result of a point read with `failure`. Returns its result for the newest shadowed
- * record that it accepts. Throws StoreDamaged if there is none.
- */
-export function verifyShadowed<Result>(
-  failure: unknown,
-  { source, key, snapshot }: PointRead,
-  verify: (record: Buffer | undefined) => Result,
-): Result {
-  if (!(failure instanceof StoreDamaged)) throw failure;
-  for (const record of recordsOf(source.location, key)) {
-    try {
-      return verify(ownedCopy(record));
-    } catch (error) {
-      if (!(error instanceof StoreDamaged)) throw error;
-    }
+/** Opens a database in which point reads return the newest entry. Throws as `openDatabase` does. */
+export async function openRepaired(
+  directory: StoreDirectory,
+  openTablesMax?: number,
+): Promise<Database> {
+  // The search comes first, because LevelDB starts to compact when it opens.
+  const [search] = await Promise.allSettled([findRepair(directory.location)]);
+  const database = await openDatabase(directory, openTablesMax);
+  try {
+    // LevelDB's own error takes precedence: another process may have been changing the files.
+    if (search.status === 'rejected') throw searchFailure(search.reason, directory);
+    if (search.value !== undefined) await apply(search.value, database, directory);
+  } catch (error) {
+    await database.close();
+    throw error;
   }
-  // A compaction may have removed the older entry since the first read.
-  return verify(source.get(key, snapshot));
+  // Without the marker, the next opening only repeats the search.
+  await writeMarker(directory.location).catch(() => undefined);
+  return database;
 }
 
-/** Empty if the tables are damaged. A system error, such as a lack of file descriptors, is not damage and is thrown. */
-function recordsOf(directory: string, key: string): Buffer[] {
-  for (let attempt = 0; attempt < attemptsMax; attempt += 1) {
-    try {
-      return LevelReader.shadowedValues(directory, key);
-    } catch (error) {
-      const { code, syscall } = error as NodeJS.ErrnoException;
-      if (syscall === undefined) break;
-      if (code !== 'ENOENT') throw error;
-    }
-  }
-  return [];
+async function findRepair(location: string): Promise<Repair | undefined> {
+  if (await hasMarker(location).catch(() => false)) return undefined;
+  const reader = await LevelReader.open(location);
+  const keys = await reader.misplacedKeys();
+  if (keys.length === 0) return undefined;
+  const [first] = reader.entries(markerPrefix);
+  return { operations: keys.map((key) => operation(key, reader.get(key))), batchKey: first?.[0] };
+}
+
+async function apply(
+  { operations, batchKey = markerPrefix }: Repair,
+  database: Database,
+  directory: StoreDirectory,
+): Promise<void> {
+  const [found] = await database.keys({ gte: batchKey, limit: 1 }).all();
+  if (found !== batchKey) throw changedMeanwhile(directory);
+  await database.batch(operations, batchOptions);
+}
+
+/** Explains a failed search of files that LevelDB has then accepted. */
+function searchFailure(error: unknown, directory: StoreDirectory): Error {
+  const { code, syscall } = error as NodeJS.ErrnoException;
+  if (code === 'ENOENT') return changedMeanwhile(directory);
+  if (syscall !== undefined) return new StoreFailure(error);
+  return error instanceof StoreDamaged ? error : new StoreDamaged(error);
+}
+
+function changedMeanwhile({ name }: StoreDirectory): LogLogError {
+  const message = `state in ${name} has changed while it was being opened; ${inUseRemedy}`;
+  return new LogLogError('DIRECTORY_IN_USE', message);
+}
+
+async function hasMarker(location: string): Promise<boolean> {
+  return (await readFile(join(location, markerName), 'utf8')) === (await lastOpening(location));
+}
+
+async function writeMarker(location: string): Promise<void> {
+  const path = join(location, markerName);
+  // The old file may belong to another user.
+  await rm(path, { force: true });
+  await writeFile(path, await lastOpening(location), { flag: 'wx' });
+  assignOwner(path);
+}
+
+/** The name of the manifest is not enough, because the numbers start again in a store that was cleared. */
+async function lastOpening(location: string): Promise<string> {
+  const path = join(location, 'CURRENT');
+  return `${(await stat(path)).mtimeMs} ${await readFile(path, 'utf8')}`;
 }

@@ -43,7 +43,6 @@ export interface Pin {
 }
 
 export class ValueFiles {
-  readonly pins = new Set<Pin>();
   /** The number of the newest file. */
   lastFile = 0;
   /** The size of the values that are referred to. */
@@ -137,10 +136,10 @@ export class ValueFiles {
   }
 
   /** Deletes the files that have no live value, unless a reader of an earlier state may need them. */
-  async removeUnused(): Promise<void> {
+  async removeUnused(pins: ReadonlySet<Pin>): Promise<void> {
     for (const [number, { keys, lastKey }] of this.#files) {
       const isPinned = (pin: Pin): boolean => number <= pin.lastFile && lastKey >= pin.from;
-      if (keys.size > 0 || [...this.pins].some(isPinned)) continue;
+      if (keys.size > 0 || [...pins].some(isPinned)) continue;
       if (number === this.lastFile) await this.close();
       await rm(this.#pathOf(number), { force: true });
       this.#files.delete(number);

@@ -32,7 +32,7 @@ export interface StateDisk {
   allowValueFiles?(): void;
   /** At once, so that `apply` need not wait. Throws StoreDamaged. */
   read(key: string): StoredValue | undefined;
-  /** It may or may not include a write that is in progress. */
+  /** Covers the keys of `index.keys`. It may or may not include a write that is in progress. */
   snapshot(): DiskSnapshot;
   /** All or nothing. After it has found the disk full, it may be called again with these and later changes. */
   write(changes: readonly Change[], applied: number, metadata: StateMetadata): Promise<void>;

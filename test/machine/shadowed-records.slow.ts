@@ -1,170 +1,153 @@
-/** A store reads the current value of a key whose older entry LevelDB has left on a higher level. */
+/** LevelDB's snapshots can leave an older entry of a key above the current one. The store neither causes nor inherits that. */
+import { readdir, rm, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ClassicLevel } from 'classic-level';
 import type { Test } from 'tap';
 import t from 'tap';
+import type { Database } from '../../machine/level/level-database.js';
 import { LevelDisk } from '../../machine/level/level-disk.js';
 import { LevelReader } from '../../machine/level/level-reader.js';
-import type { Change, DiskSnapshot } from '../../machine/store/state-disk.js';
+import type { Change, StoredValue } from '../../machine/store/state-disk.js';
 import { seededRandom } from '../../testing/seeded-random.js';
 import { temporaryDirectory } from '../support/temporary.js';
+import { databaseOf, withOwnChecksum, write } from './level-fixture.js';
 
-type Database = ClassicLevel<string, Buffer>;
-type Write = (...changes: Change[]) => Promise<void>;
-
-const owner = 'owner';
 const inlineBytes = 7000;
 const keys = Array.from({ length: 500 }, (_, i) => String(1000 + i));
 const [first, hot, last] = ['1000', '1001', '1499'];
 
-async function openDisk(t: Test, directory: string): Promise<[LevelDisk, Database]> {
-  const disk = await LevelDisk.open(directory, owner);
+async function openDisk(t: Test, directory: string): Promise<LevelDisk> {
+  const savePolicy = { keysMin: 1, changeBytesMin: 2 ** 20 };
+  const disk = await LevelDisk.open(directory, 'owner', { savePolicy });
   t.teardown(() => disk.close());
   disk.allowValueFiles();
-  return [disk, databaseOf(t, disk)];
+  return disk;
 }
 
-function databaseOf(t: Test, disk: LevelDisk): Database {
-  const prototype: Database = ClassicLevel.prototype;
-  const calls = t.capture(prototype, 'snapshot', Reflect.get(prototype, 'snapshot'));
-  disk.snapshot().close();
-  const database = calls()[0]?.receiver as Database;
-  calls.restore();
-  return database;
+/** Moves the first table of each level down, and with it only the newest entries of `hot`. */
+function compactFirst(database: Database): Promise<void> {
+  return database.compactRange(`k:${first}`, `k:${first}`);
 }
 
-/** Leaves `current` on level 2, below older entries of its key on level 1. */
-async function shadowed(
-  t: Test,
-  current: Buffer | string | undefined,
-  meanwhile?: (write: Write, disk: LevelDisk, snapshot: DiskSnapshot) => Promise<void>,
-) {
+/** A store with tables on levels 1 and 2. `overwrite` gives `hot` more entries than a table holds. */
+async function filled(t: Test) {
   const directory = join(await temporaryDirectory(t), 'store');
-  const [disk, database] = await openDisk(t, directory);
+  const disk = await openDisk(t, directory);
+  const database = await databaseOf(t, disk);
   const random = seededRandom(1);
-  const write: Write = (...changes) => disk.write(changes, disk.applied + 1);
-  const change = (key: string): Change => [key, random.bytes(inlineBytes)];
+  const change = (key: string): Change => [key, withOwnChecksum(random.bytes(inlineBytes))];
   // The second round is merged with the first, into several tables.
   for (let round = 0; round < 2; round += 1) {
-    await write(...keys.map(change));
+    await write(disk, ...keys.filter((key) => key !== hot).map(change));
     await database.compactRange('\0', '\x7f');
   }
   // Without a table on level 1, the next one would go there whole, and not be split.
-  await write(change(first), change(last));
+  await write(disk, change(first), change(hot), change(last));
   await database.compactRange('~', '~');
+  const overwrite = async (current: StoredValue | undefined): Promise<void> => {
+    await write(disk, ...Array.from({ length: 200 }, () => change(hot)));
+    await write(disk, [hot, current]);
+  };
+  return { directory, disk, database, overwrite };
+}
 
-  const snapshot = disk.snapshot();
-  for (let version = 0; version < 200; version += 1) await write(change(hot));
-  await write([hot, current]);
+/** Releases before 0.12.0 open the database without updating the marker file. */
+async function openAsEarlierRelease(directory: string): Promise<void> {
+  const database = new ClassicLevel(directory);
+  await database.open();
+  await database.close();
+}
+
+/** A closed store in which a snapshot of LevelDB has left `current` below older entries of its key. */
+async function shadowed(t: Test, current: StoredValue | undefined) {
+  const { directory, disk, database, overwrite } = await filled(t);
+  database.snapshot();
+  await overwrite(current);
   const record = database.getSync(`k:${hot}`);
-  await database.compactRange(`k:${first}`, `k:${first}`);
+  await compactFirst(database);
   // If this fails after an update of classic-level, LevelDB has been fixed. Older stores can still have such tables.
   t.notSame(database.getSync(`k:${hot}`), record, 'LevelDB returns an older record');
-  await meanwhile?.(write, disk, snapshot);
-  snapshot.close();
-  return { directory, disk, database, record, write };
+  await disk.close();
+  await openAsEarlierRelease(directory);
+  return { directory, record };
 }
 
 const values = {
-  bytes: Buffer.from('current'),
+  'a value of equal checksum': withOwnChecksum(Buffer.alloc(inlineBytes, 'current')),
   JSON: '{"current":true}',
   'a value in a file': Buffer.alloc(20_000, 'current'),
+  'a deletion': undefined,
 };
 
-for (const [kind, current] of Object.entries(values))
-  t.test(`reads, snapshots and a restart find ${kind}`, async (t) => {
-    const { directory, disk, record } = await shadowed(t, current);
-    t.strictSame(disk.read(hot), current);
+t.test(
+  'a value that is overwritten during a snapshot is current, whatever its checksum',
+  async (t) => {
+    const { disk, database, overwrite } = await filled(t);
+    const current = values['a value of equal checksum'];
+    const [before, entry] = [disk.read(hot), disk.index.entryOf(hot)];
     const snapshot = disk.snapshot();
-    t.strictSame(snapshot.read(hot, disk.index.entryOf(hot)), current);
+    await overwrite(current);
+    await compactFirst(database);
+    t.equal(disk.index.entryOf(hot), entry, 'the index cannot tell the values apart');
+    t.ok(current.equals(disk.read(hot) as Buffer));
+    t.strictSame(snapshot.read(hot, entry), before);
     snapshot.close();
+  },
+);
+
+for (const [kind, current] of Object.entries(values))
+  t.test(`a store of an earlier release opens whole if it has shadowed ${kind}`, async (t) => {
+    const { directory, record } = await shadowed(t, current);
+    t.strictSame((await LevelReader.open(directory)).get(`k:${hot}`), record, 'on a full disk');
+    const disk = await openDisk(t, directory);
+    t.strictSame([disk.damage, disk.read(hot)], [undefined, current]);
+
+    await write(disk, [first, '0']);
+    await compactFirst(await databaseOf(t, disk));
     await disk.close();
-
-    const reader = await LevelReader.open(directory);
-    const [entry] = reader.entries(`k:${hot}`);
-    t.strictSame([reader.get(`k:${hot}`), entry?.[1]], [record, record], 'on a full disk');
-
-    const [reopened] = await openDisk(t, directory);
-    t.strictSame([reopened.damage, reopened.read(hot)], [undefined, current]);
+    await rm(join(directory, 'index'));
+    const scanned = await openDisk(t, directory);
+    t.strictSame([scanned.damage, scanned.read(hot)], [undefined, current], 'after a compaction');
   });
 
-t.test('a snapshot finds its own version of a key that has changed since', async (t) => {
-  const { disk, write } = await shadowed(t, values.bytes);
-  const [snapshot, entry] = [disk.snapshot(), disk.index.entryOf(hot)];
-  await write([hot, Buffer.from('later')]);
-  t.strictSame([snapshot.read(hot, entry), disk.read(hot)], [values.bytes, Buffer.from('later')]);
-  snapshot.close();
-});
+t.test(
+  'a deletion that an earlier release has split from older entries stays in effect',
+  async (t) => {
+    const { directory, disk, database, overwrite } = await filled(t);
+    database.snapshot();
+    await overwrite(undefined);
+    await database.compactRange('\0', '\x7f');
+    await disk.close();
+    await openAsEarlierRelease(directory);
+    const reopened = await openDisk(t, directory);
+    const compacted = await databaseOf(t, reopened);
+    await write(reopened, [first, '0']);
+    await compactFirst(compacted);
+    t.equal(compacted.getSync(`k:${hot}`), undefined);
+  },
+);
 
-t.test('a deleted key does not return when LevelDB drops its deletion', async (t) => {
-  const { directory, disk, database, write } = await shadowed(t, undefined);
-  await write([first, values.bytes]);
-  await database.compactRange(`k:${first}`, `k:${first}`);
-  await disk.close();
-  const [reopened] = await openDisk(t, directory);
-  t.strictSame([reopened.damage, reopened.read(hot)], [undefined, undefined]);
-});
-
-t.test('a close during the snapshot still repeats its deletions', async (t) => {
-  const { directory } = await shadowed(t, undefined, (_write, disk) => disk.close());
-  const [reopened, database] = await openDisk(t, directory);
-  await reopened.write([[first, values.bytes]], reopened.applied + 1);
-  await database.compactRange(`k:${first}`, `k:${first}`);
-  t.strictSame(await database.keys({ gte: `k:${hot}`, lte: `k:${hot}` }).all(), []);
-});
-
-t.test('the newest location of a value in a file is written again', async (t) => {
-  const { database, record, write } = await shadowed(t, values['a value in a file']);
-  await write();
-  t.strictSame(database.getSync(`k:${hot}`), record);
-});
-
-t.test('nothing is repeated in a store that was cleared', async (t) => {
-  const large = values['a value in a file'];
-  const { disk, write } = await shadowed(t, large, (_write, disk) => disk.clear());
-  await write([first, values.bytes]);
-  const database = databaseOf(t, disk);
-  t.strictSame(await database.keys({ gte: 'k:' }).all(), [`k:${first}`]);
+t.test('the tables are searched only after an earlier release has opened them', async (t) => {
+  const { directory } = await shadowed(t, values.JSON);
+  const { prototype } = LevelReader;
+  const searches = t.capture(prototype, 'misplacedKeys', Reflect.get(prototype, 'misplacedKeys'));
+  for (let i = 0; i < 3; i += 1) await (await openDisk(t, directory)).close();
+  t.equal(searches().length, 1);
 });
 
 t.test('a lack of file descriptors during the search is not damage', async (t) => {
-  const { disk } = await shadowed(t, values.bytes);
-  const calls = t.capture(LevelReader, 'shadowedValues', () => {
+  const { directory } = await shadowed(t, values.JSON);
+  const calls = t.capture(LevelReader.prototype, 'misplacedKeys', () => {
     throw Object.assign(new Error('too many open files'), { code: 'EMFILE', syscall: 'open' });
   });
-  t.throws(() => disk.read(hot), { code: 'EMFILE' });
+  await t.rejects(openDisk(t, directory), { code: 'DISK_FAILED', message: /too many open files/ });
   calls.restore();
-  t.strictSame([disk.damage, disk.read(hot)], [undefined, values.bytes]);
+  t.equal((await openDisk(t, directory)).read(hot), values.JSON);
 });
 
-t.test('a compaction between the point read and the search is not damage', async (t) => {
-  const { disk, database } = await shadowed(t, values.bytes);
-  const outdated = database.getSync(`k:${hot}`);
-  await database.compactRange('\0', '\x7f');
-  const calls = t.capture(database, 'getSync', () => {
-    calls.restore();
-    return outdated;
-  });
-  t.strictSame([disk.read(hot), disk.damage], [values.bytes, undefined]);
-});
-
-t.test('a key that is written again after its deletion stays', async (t) => {
-  const during = await shadowed(t, undefined, (write) => write([hot, values.bytes]));
-  await during.write();
-  t.strictSame(during.disk.read(hot), values.bytes, 'during the snapshot');
-  const after = await shadowed(t, undefined, async (write, _disk, snapshot) => {
-    const written = write([hot, values.bytes]);
-    snapshot.close();
-    await written;
-  });
-  await after.write();
-  t.strictSame(after.disk.read(hot), values.bytes, 'in the batch that repeats the deletion');
-});
-
-t.test('a value that no table has is still damage', async (t) => {
-  const { disk } = await shadowed(t, values.bytes);
-  const snapshot = disk.snapshot();
-  t.throws(() => snapshot.read(hot, disk.index.entryOf(first)), /does not match its checksum/);
-  snapshot.close();
-  t.ok(disk.damage);
+t.test('a table that the search cannot decode is damage', async (t) => {
+  const { directory } = await shadowed(t, values.JSON);
+  for (const name of await readdir(directory))
+    if (name.endsWith('.ldb')) await truncate(join(directory, name), 5000);
+  t.match((await openDisk(t, directory)).damage, { code: 'DATA_CORRUPT' });
 });

@@ -330,6 +330,7 @@ export const areas: readonly Area[] = [
       'machine/shadowed-records.slow.js',
       'machine/damage.slow.js',
       'machine/store-files.slow.js',
+      'machine/store-bounds.slow.js',
     ],
   },
   {

@@ -202,19 +202,19 @@ export const storeMutations: readonly Mutation[] = [
     'false',
     'removeUnused',
   ]),
-  breaks(intact, 'shadowed-is-damage', "trusts LevelDB's point read to be current", [
-    'LevelReader.shadowedValues(directory, key)',
+  breaks(intact, 'shadowed-not-repaired', 'trusts point reads in a store of an earlier release', [
+    'sequence > topSequence',
+    'false',
+    'misplacedKeys',
+  ]),
+  breaks(intact, 'split-not-repaired', 'lets LevelDB separate the entries of one key', [
+    'levels.flatMap(splitKeysOf)',
     '[]',
-    'recordsOf',
+    'misplacedKeys',
   ]),
-  breaks(intact, 'deletion-not-repeated', 'trusts LevelDB to keep a key deleted', [
-    "operation.type === 'del' || isLocated(operation.value)",
-    "operation.type !== 'del' && isLocated(operation.value)",
-    'needsRepeating',
-  ]),
-  breaks(intact, 'deletion-undoes-write', 'repeats a deletion after a newer write', [
-    'repeated.concat(operations)',
-    'operations.concat(repeated)',
-    'before',
+  breaks(intact, 'record-kept-twice', 'gives a snapshot a value that was written after it began', [
+    'positions[at] !== 0',
+    'false',
+    '#slicesOf',
   ]),
 ];
