@@ -1,5 +1,5 @@
 /** Binding a server to an address, with errors that name it. */
-import type { Server } from 'node:net';
+import type { Server, Socket } from 'node:net';
 import { assert, LogLogError } from '../proto/errors.js';
 import { addEmitter } from './keep-alive.js';
 import type { Logger } from './logger.js';
@@ -26,6 +26,10 @@ export async function listen(server: Server, at: ListenAddress, logger: Logger):
     );
   });
   addEmitter(server.on('connection', (socket) => addEmitter(socket)));
+  // A TLS handshake can complete after the server has closed its connections, and would keep it open indefinitely.
+  server.on('secureConnection', (socket: Socket) => {
+    if (!server.listening) socket.destroy();
+  });
   // Emitted if the process has run out of file descriptors, for example: keep listening.
   server.on('error', (error) => logger.error({ err: error }, 'connection not accepted'));
   const address = server.address();
