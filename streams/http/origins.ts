@@ -117,7 +117,7 @@ export function refuseForeignSite({ method, headers }: IncomingMessage): void {
   if (method === 'OPTIONS') return;
   throw new Rejected(
     'PERMISSION_DENIED',
-    `origin ${headers.origin} is not allowed on a loopback host; add it to the option origins of streams.handler or streams.fetch`,
+    `origin ${headers.origin} is not allowed on a loopback host; add it to the option origins of streams.handler or streams.fetch, or make your reverse proxy pass on the Host header`,
   );
 }
 

@@ -29,7 +29,7 @@ t.test('another site can neither read nor write', async (t) => {
     for (const method of ['GET', 'POST', 'DELETE']) {
       const response = await call(method, 'a', headers);
       t.same([response.status, response.headers.get('access-control-allow-origin')], [403, null]);
-      t.match(await response.text(), 'option origins');
+      t.match(await response.text(), /option origins.*proxy pass on the Host header/);
     }
   }
   const request = new Request('http://[::1]:3000/v1/stream/a', { headers: { origin } });
@@ -48,6 +48,7 @@ t.test('local pages and proxied applications are served', async (t) => {
     { origin: 'app://shop' },
     { origin, 'sec-fetch-site': 'same-origin' },
     { origin, 'x-forwarded-host': 'api.example' },
+    { origin, forwarded: 'for=192.0.2.1' },
     { origin, 'x-forwarded-for': '192.0.2.1' },
   ])
     t.equal((await call('HEAD', 'a', headers)).status, 200, JSON.stringify(headers));
