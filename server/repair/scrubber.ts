@@ -3,6 +3,7 @@
  * nodes still have intact copies.
  */
 import type { Clock, Timer } from '../../common/clock.js';
+import { bodyChecksum } from '../../proto/checksum.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { DiskFile } from '../disk/disk.js';
 import type { LogSettings } from '../settings/log-settings.js';
@@ -31,6 +32,8 @@ export class Scrubber {
   readonly #settings: Settings;
   #timer: Timer | null = null;
   #isStopped = false;
+  /** Where in the log the scrubs of this process begin, from 0 to 1. */
+  #startFraction: number | undefined;
   /** Ends the current pause. */
   #endPause: () => void = () => undefined;
 
@@ -58,7 +61,7 @@ export class Scrubber {
 
   async #scrubAll(): Promise<void> {
     const { logger } = this.#settings;
-    for (const baseOffset of [...this.#log.segments]) {
+    for (const baseOffset of this.#segmentsInScanOrder()) {
       if (this.#isStopped) return;
       try {
         await scrubSegment(this.#repair, baseOffset, (bytes) => this.#pause(bytes));
@@ -72,6 +75,17 @@ export class Scrubber {
         );
       }
     }
+  }
+
+  /**
+   * A node may always restart before a scrub ends. The first segment therefore differs from start to start, by a hash of
+   * the time, so that every segment has the same chance without any saved state.
+   */
+  #segmentsInScanOrder(): number[] {
+    const { segments } = this.#log;
+    this.#startFraction ??= bodyChecksum(Buffer.from(String(this.#clock.wallMs()))) / 2 ** 32;
+    const first = Math.floor(this.#startFraction * segments.length);
+    return [...segments.slice(first), ...segments.slice(0, first)];
   }
 
   /** Rejects when the node stops. */

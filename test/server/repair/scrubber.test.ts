@@ -1,9 +1,11 @@
 import t from 'tap';
+import { quiet } from '../../../common/logger.js';
 import { batchEnd } from '../../../proto/batch.js';
 import { fileHeaderBytes, indexName, positionOf } from '../../../server/log/segment.js';
 import { directory, openLog } from '../log/log-fixture.js';
-import { scrubSegment } from '../../../server/repair/scrubber.js';
+import { Scrubber, scrubSegment } from '../../../server/repair/scrubber.js';
 import type { MemoryDisk } from '../../../testing/memory-disk.js';
+import { VirtualClock } from '../../../testing/virtual-clock.js';
 import type { ClosedLog } from './repair-fixture.js';
 import {
   baseOf,
@@ -149,4 +151,35 @@ t.test('a segment that was cut off meanwhile is not created again', async (t) =>
   t.same(scrubbed.created, []);
   t.same(await basesOn(disk), log.segments);
   await log.close();
+});
+
+t.test('every segment is checked although a daily restart interrupts each scrub', async (t) => {
+  const log = await closedLog(120, 2500);
+  const disk = log.disk.crash();
+  const { log: opened } = await openLog(disk, options);
+  const repair = repairFrom(disk, opened, {
+    donor: copyOf(log),
+    committedEnd: committedEnd(log),
+    onRepaired: () => undefined,
+  });
+  const checks = t.capture(repair, 'optionsFor', repair.optionsFor.bind(repair));
+  const clock = new VirtualClock();
+  const daySeconds = 86_400;
+  const settings = {
+    scrubIntervalMs: 3_600_000,
+    scrubBytesPerSecondMax: log.batches.endOffset / (3 * daySeconds),
+    logCount: () => 1,
+    logger: quiet,
+  };
+  const checked = new Set<number>();
+  for (let day = 0; day < 30; day += 1) {
+    const scrubber = new Scrubber(opened, repair, clock, settings);
+    scrubber.start();
+    for (let seconds = 0; seconds < daySeconds; seconds += 300) await clock.pass(300_000);
+    scrubber.stop();
+    // The last one was interrupted.
+    for (const { args } of checks().slice(0, -1)) checked.add(args[0]);
+  }
+  t.strictSame(checked, new Set(opened.segments));
+  await opened.close();
 });
