@@ -11,7 +11,7 @@ import {
   checkMigrated,
   systemDisk,
   verifyAll,
-  verifyDefaultLog,
+  verifyByDefault,
   verifyNamedLog,
 } from '../../server/index.js';
 import type { JsonOption } from '../shared/command-options.js';
@@ -38,7 +38,8 @@ export function verifyCommand(): Command {
     .summary('check a data directory, a backup or an archive')
     .description(
       'Verify all segments and checksums in a backup, an archive or the data directory of a ' +
-        'stopped node. Named logs are checked only with --all or --log. The data is not modified.',
+        'stopped node. Except in a backup, named logs are checked only with --all or --log. ' +
+        'The data is not modified.',
     )
     .argument('<source>', 'data directory, backup, or archive URL')
     .option('--lineage <number>', 'verify only this lineage of an archive', parseOffset)
@@ -78,13 +79,46 @@ async function verifySelected(
     }
     return failures.check('verify');
   }
-  const verified =
+  const [first, ...named] =
     log === undefined
-      ? await verifyDefaultLog(environment, source, options)
-      : await verifyNamedLog(environment, source, log, options);
+      ? await verifyByDefault(environment, source, options)
+      : [await verifyNamedLog(environment, source, log, options)];
+  const verified = withNamedLogs(first, named);
   await printLines(...(json ? jsonLines(verified) : textLines(verified)));
   warnOfOmitted(verified.unchecked, 'were not verified');
   if (verified.error !== undefined) throw verified.error;
+}
+
+/** Without --all, programs parse the output for a backup as one report, so that includes the results of its named logs. */
+function withNamedLogs(root: VerifiedLog, named: readonly VerifiedLog[]): VerifiedLog {
+  if (named.length === 0) return root;
+  const problems = named.flatMap(problemsInBackup);
+  const notes = named.flatMap(({ log, reports }) =>
+    reports.flatMap((report) =>
+      [`${report.entries} entries, end ${report.endOffset}`, ...report.notes].map(
+        (note) => `log ${log}: ${note}`,
+      ),
+    ),
+  );
+  const reports = root.reports.map((report) => ({
+    ...report,
+    ok: report.ok && problems.length === 0,
+    problems: [...report.problems, ...problems],
+    notes: [...report.notes, ...notes],
+  }));
+  return {
+    ...root,
+    reports,
+    error: [root, ...named].find(({ error }) => error !== undefined)?.error,
+  };
+}
+
+function problemsInBackup({ log, reports, error }: VerifiedLog): VerifyReport['problems'] {
+  const directory = `logs/${log}`;
+  const problems = reports.flatMap((report) => report.problems);
+  if (error !== undefined && problems.length === 0)
+    return [{ file: directory, offset: 0, reason: describeError(error).message }];
+  return problems.map((problem) => ({ ...problem, file: `${directory}/${problem.file}` }));
 }
 
 /** A log that is missing or could not be read also gets a line, so that not every line is `ok`. */

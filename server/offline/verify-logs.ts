@@ -1,4 +1,5 @@
 /** `loglog verify` for the default log, one named log or all logs of an archive, a backup or a stopped node. */
+import { isUrl } from '../../common/parse/archive-url.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { LogRecord } from '../log/catalogue.js';
 import { enclosingBackup } from './backup-replacement.js';
@@ -26,15 +27,23 @@ export interface VerifiedLog {
   readonly error: Error | undefined;
 }
 
-export async function verifyDefaultLog(
+/** What the command checks without flags: the default log and, in a backup, the named logs that it contains. */
+export async function verifyByDefault(
   environment: SourceEnvironment,
   source: string,
   options: VerifyOptions = {},
-): Promise<VerifiedLog> {
+): Promise<[root: VerifiedLog, ...named: VerifiedLog[]]> {
   const examined = await examine(environment, source, options);
   const listed = examined.flatMap(({ catalogue }) => logsInCatalogue(catalogue));
-  const unchecked = namesOf([...listed, ...(await logsOfSource(environment, source, listed))]);
-  return { ...resultOf(undefined, source, examined), unchecked };
+  const stored = await logsOfSource(environment, source, listed);
+  const isBackup = !isUrl(source) && examined.every(({ report }) => report.nodeId === null);
+  const named: VerifiedLog[] = [];
+  for (const log of isBackup ? stored : [])
+    named.push(await verifyCopy(environment, source, log, listed, options));
+  const unchecked = namesOf([...listed, ...stored]).filter(
+    (name) => !named.some(({ log }) => log === name),
+  );
+  return [{ ...resultOf(undefined, source, examined), unchecked }, ...named];
 }
 
 /** `wanted` is a name or a key. */
@@ -67,19 +76,28 @@ export async function* verifyAll(
   yield { ...root, unchecked: listed.filter((name) => !names.includes(name)) };
   const named = { ...options, lineage: undefined };
   for (const name of names) {
-    const records = required.filter((record) => record.name === name);
     const copies = stored.filter((log) => log.name === name);
     if (copies.length === 0) {
       const missing = new LogLogError('DATA_CORRUPT', missingLogReason(source, name));
       yield failed(name, logLocation(source, name), missing);
     }
-    for (const log of copies) {
-      yield await orFailed(environment, name, log.location, async () => {
-        const verified = await verifyStored(environment, source, log, named);
-        return { ...verified, error: verified.error ?? mismatch(log, records, verified.reports) };
-      });
-    }
+    for (const log of copies) yield await verifyCopy(environment, source, log, required, named);
   }
+}
+
+/** Verifies a named log, and compares it with its records in the catalogue. */
+function verifyCopy(
+  environment: SourceEnvironment,
+  source: string,
+  log: StoredLog,
+  listed: readonly LogRecord[],
+  options: VerifyOptions,
+): Promise<VerifiedLog> {
+  const records = listed.filter(({ name }) => name === log.name);
+  return orFailed(environment, log.name, log.location, async () => {
+    const verified = await verifyStored(environment, source, log, options);
+    return { ...verified, error: verified.error ?? mismatch(log, records, verified.reports) };
+  });
 }
 
 /** Like a restore, this takes from the backup around a `before-OFFSET` directory only the logs that its catalogue lists. */

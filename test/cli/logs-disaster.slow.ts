@@ -154,7 +154,7 @@ t.test(
     const verified = await offline.run(['verify', partial, '--all']);
     t.equal(verified.status, 1);
     t.match(verified.stdout.toString(), /problem: .* log a is in the catalogue, but missing/);
-    t.match((await offline.lines('verify', partial)).at(-1), /named logs were not checked: a, b/);
+    t.match((await offline.lines('verify', partial)).at(-1), /named logs were not checked: a$/);
     await cp(join(backup, 'logs', 'a'), join(partial, 'logs', 'a'), { recursive: true });
     t.match((await offline.lines(...restoreTo(cluster, partial, '--all')))[0], /^restored log a /);
     await offline.output(restoreTo(cluster, backup, '--log', 'gone'));

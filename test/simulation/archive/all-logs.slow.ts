@@ -3,7 +3,7 @@ import t from 'tap';
 import { storeFailure, storeRefusal } from '../../../server/archive/object-store.js';
 import { decodeManifest, encodeManifest } from '../../../server/log/backup-manifest.js';
 import { storedReplicas } from '../../../server/offline/named-logs.js';
-import { verifyDefaultLog } from '../../../server/offline/verify-logs.js';
+import { verifyByDefault } from '../../../server/offline/verify-logs.js';
 import { backUp, offlineEnvironment } from '../../../testing/disaster-recovery.js';
 import { MemoryDisk } from '../../../testing/memory-disk.js';
 import { directory } from '../../../testing/simulated-cluster.js';
@@ -23,7 +23,7 @@ t.test('a log that only the catalogue lists is reported missing', async (t) => {
   logs.removeObjects('a');
   t.match(await logs.verify(), { ...intact, a: missing });
   const environment = offlineEnvironment(site.cluster, backup);
-  t.same((await site.run(verifyDefaultLog(environment, url))).unchecked, ['a', 'b']);
+  t.same((await site.run(verifyByDefault(environment, url)))[0].unchecked, ['a', 'b']);
   t.match(await logs.verify('/backup', backup), { default: 'ok', a: missing, b: /missing/ });
   await backup.removeTree('/backup/log');
   for (const { path } of backup.files()) if (path.includes('checkpoint')) await backup.remove(path);
