@@ -1,5 +1,4 @@
 /** "Salvage the stores" in docs/operations/backup-and-recovery.md, after the only node has lost its log. */
-import { setTimeout as sleep } from 'node:timers/promises';
 import t from 'tap';
 import { quiet } from '../../../common/logger.js';
 import { Machine, sqliteStore } from '../../../index.js';
@@ -13,11 +12,10 @@ import { add } from '../../machine/machine-fixture.js';
 import { bytesOf } from '../../simulation/space/small-cluster.js';
 import { Deployment } from './deployment.js';
 import { Procedure } from './procedure.js';
+import { savedContent } from './saved-stores.js';
+import { untilStreamsSaved } from './sharded-site.js';
 
 const hasSqlite = await findLibrary().then(Boolean, () => false);
-
-/** Stores are written within a second of a change. */
-const storeLagMs = 2500;
 
 function insert({ command, store }: Command<SqliteDatabase>): void {
   store.exec('CREATE TABLE IF NOT EXISTS people (name TEXT)');
@@ -53,6 +51,7 @@ t.test('streams, shards, jobs and machines outlive their log', async (t) => {
   }
   await addBacklog(before.queue());
   const backlog = await backlogOf(before.queue());
+  const { dataEnd } = await before.loglog.client.end();
   const old = await machines(before.loglog.client);
   await Promise.all([old.counter.submit('7'), old.people?.submit('Ada')]);
   await before.loglog.client.logs.create('orders');
@@ -66,7 +65,9 @@ t.test('streams, shards, jobs and machines outlive their log', async (t) => {
   await stock.submit('3');
   await stock.close();
   await Promise.all([old.counter.close(), old.people?.close(), before.close()]);
-  await sleep(storeLagMs);
+  await untilStreamsSaved(site, 'n1', paths);
+  for (const store of ['n1/data/streams', 'n1/data/jobs'])
+    await until(store, async () => (await savedContent(site.path(store))).applied >= dataEnd);
   await site.killAll();
 
   await site.run('rm "$(ls n1/data/log/*.segment | tail -n 1)"');

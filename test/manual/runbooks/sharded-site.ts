@@ -1,13 +1,10 @@
 /** A deployment with sharded streams, for the procedures that salvage them. */
 import { readdirSync } from 'node:fs';
-import { setTimeout as sleep } from 'node:timers/promises';
 import type { Test } from 'tap';
 import { shardNames, shardOf } from '../../../streams/state/routes.js';
-import { untilCommand } from '../../support/embedded-cluster.js';
+import { until, untilCommand } from '../../support/embedded-cluster.js';
 import { Deployment } from './deployment.js';
-
-/** Stores are written within a second of a change. */
-const storeLagMs = 2500;
+import { savedContent } from './saved-stores.js';
 
 export const chats: readonly string[] = Array.from({ length: 10 }, (_, i) => `chats/${i}`);
 
@@ -33,8 +30,23 @@ export async function startSharded(t: Test, count: number): Promise<Deployment> 
     const { status } = await fetch(urlOf(site, path), request);
     if (status !== 201) throw new Error(`creating ${path} has status ${status}`);
   }
-  await sleep(storeLagMs);
+  for (const id of site.ids) await untilStreamsSaved(site, id, paths);
   return site;
+}
+
+/** Waits until each of the streams is in a store on the node's disk. */
+export function untilStreamsSaved(
+  site: Deployment,
+  id: string,
+  wanted: readonly string[],
+): Promise<void> {
+  const root = site.path(`${id}/data/streams`);
+  return until(`the stores of ${id}`, async () => {
+    const shards = shardStoresOf(site, id).map((name) => `${root}/shards/${name}`);
+    const stores = await Promise.all([root, ...shards].map(savedContent));
+    const keys = stores.flatMap((store) => store.keys);
+    return wanted.every((path) => keys.some((key) => key.endsWith(path)));
+  });
 }
 
 export function contentsOf(site: Deployment, wanted = paths, id = 'n1'): Promise<string[]> {

@@ -5,6 +5,7 @@ import { fileURLToPath } from 'node:url';
 import t from 'tap';
 import type { Client } from '../../../index.js';
 import { connect, verifyDirectory } from '../../../index.js';
+import { until } from '../../support/embedded-cluster.js';
 import { ProcessCluster } from '../../support/process-cluster.js';
 import { runs } from '../../support/seeds.js';
 
@@ -17,6 +18,12 @@ class Load {
 
   constructor(client: Client) {
     this.#done = this.#run(client);
+  }
+
+  /** Waits for enough further acknowledgements to fill a segment. */
+  advanced(): Promise<void> {
+    const wanted = this.acknowledged.size + 3000;
+    return until('acknowledgements', () => this.acknowledged.size >= wanted);
   }
 
   async stop(): Promise<void> {
@@ -63,11 +70,11 @@ t.test('every acknowledged entry survives the death of all nodes at once', async
   const { cluster, client } = await threeProcesses(t, ['--segment-bytes', '1MiB']);
   const load = new Load(client);
   for (let round = runs(1, 3); round > 0; round -= 1) {
-    await sleep(1000);
+    await load.advanced();
     await cluster.killNodes(cluster.ids);
     await Promise.all(cluster.ids.map((id) => cluster.restart(id)));
   }
-  await sleep(500);
+  await load.advanced();
   await load.stop();
   await cluster.settled(client);
   t.equal(load.acknowledged.size, load.count, 'in the end all were acknowledged');

@@ -11,9 +11,12 @@ t.test('an idle cluster writes nothing, and its members outlast their messages',
   const [a, b] = await servers.pair(recovering);
   await TestClient.connect(t, b);
   await settled(b);
-  const { end } = await client.end();
-  await sleep(1200);
-  t.equal((await client.end()).end, end);
+  // Any periodic message would prevent this. A late message of the connection, or a digest record, only delays it.
+  await until('silence for longer than every interval of the adapter', async () => {
+    const { end } = await client.end();
+    await sleep(1200);
+    return (await client.end()).end === end;
+  });
   const info = await streams.inspect(path);
   t.has(info, { maxBytes: 64 * 2 ** 20, maxAgeSeconds: 3600 });
   await streams.trim(path, info?.nextOffset ?? '');

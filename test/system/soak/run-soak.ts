@@ -5,6 +5,7 @@ import type { Client } from '../../../index.js';
 import { connect } from '../../../index.js';
 import type { RandomSource } from '../../../common/clock.js';
 import { diceOf } from '../../../testing/seeded-random.js';
+import { until } from '../../support/embedded-cluster.js';
 import { Fleet } from './fleet.js';
 import { Traffic } from './traffic.js';
 
@@ -15,6 +16,8 @@ const diskCheckMs = 1000;
 export interface SoakOptions {
   readonly directory: string;
   readonly seconds: number;
+  /** After `seconds`, the traffic continues until it has this many acknowledgements. */
+  readonly acknowledgedMin?: number;
   /** How much of the log the nodes keep. */
   readonly retainBytes: number;
   readonly writtenPerSecond: number;
@@ -38,7 +41,7 @@ export interface SoakResult {
 }
 
 export async function runSoak(options: SoakOptions): Promise<SoakResult> {
-  const { directory, retainBytes, writtenPerSecond, isCalm } = options;
+  const { directory, retainBytes, writtenPerSecond, isCalm, acknowledgedMin = 0 } = options;
   const flags = ['--retain-bytes', String(retainBytes), '--segment-bytes', String(segmentBytes)];
   const fleet = new Fleet(directory, flags);
   try {
@@ -49,9 +52,12 @@ export async function runSoak(options: SoakOptions): Promise<SoakResult> {
     const watch = new DiskWatch(fleet);
     const counts = { replaced: 0, killed: 0, paused: 0 };
     const live = isCalm ? rest : disturb;
-    await live(fleet, client, traffic, options, counts).catch((error: unknown) => {
+    try {
+      await live(fleet, client, traffic, options, counts);
+      await until('acknowledgements', () => traffic.acknowledged >= acknowledgedMin, settleMsMax);
+    } catch (error) {
       traffic.problems.push(String(error));
-    });
+    }
     await traffic.stop();
     const diskBytesMax = await watch.stop();
     await client.close();

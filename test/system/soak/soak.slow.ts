@@ -10,6 +10,7 @@ t.test('a cluster whose nodes are all replaced keeps every entry, and to its dis
     directory: await temporaryDirectory(t),
     // The quick size ends after one round of faults.
     seconds: sized(1, 30),
+    acknowledgedMin: 1001,
     retainBytes: 64 * 2 ** 20,
     writtenPerSecond: sized(250, 1000),
     isCalm: false,
