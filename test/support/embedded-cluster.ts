@@ -6,6 +6,7 @@ import { planNodes } from '../../cli/serve/local-cluster.js';
 import type { Client, NodeOptions } from '../../index.js';
 import { connect, Node } from '../../index.js';
 import { freeBasePort } from './ports.js';
+import { usualElectionTimeoutMs } from './stable-leader.js';
 import { temporaryDirectory } from './temporary.js';
 
 /** Waits until `condition` holds; fails with `what` if it never does. */
@@ -63,7 +64,12 @@ export class EmbeddedCluster {
         listen: address,
         ...(count > 1 && { peers }),
       };
-      cluster.#options.set(id, { electionTimeoutMs: 400, thread: false, ...options, ...own });
+      cluster.#options.set(id, {
+        electionTimeoutMs: usualElectionTimeoutMs,
+        thread: false,
+        ...options,
+        ...own,
+      });
     }
     await Promise.all(plans.map(({ id }) => cluster.startNode(id)));
     return cluster;

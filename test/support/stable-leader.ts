@@ -5,3 +5,6 @@
 export const stableElectionTimeoutMs = 5000;
 
 export const stableLeaderFlags = ['--election-timeout', `${stableElectionTimeoutMs}ms`];
+
+/** The default of EmbeddedCluster. It outlasts a sync of 1.5 s, and is shorter because each new cluster waits this long for its first leader. */
+export const usualElectionTimeoutMs = 2000;

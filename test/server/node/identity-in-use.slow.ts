@@ -10,6 +10,7 @@ import type { ClusterKey } from '../../../server/identity/founding.js';
 import { decodePeerHello, encodePeerHello } from '../../../server/peers/peer-codec.js';
 import { peerVersions } from '../../../server/raft/types.js';
 import { EmbeddedCluster } from '../../support/embedded-cluster.js';
+import { usualElectionTimeoutMs } from '../../support/stable-leader.js';
 import { freeBasePort } from '../../support/ports.js';
 import { temporaryDirectory } from '../../support/temporary.js';
 
@@ -66,8 +67,8 @@ t.test('who greets in the name of a node that is down is not admitted', async (t
   const [reply] = await once(websocket, 'message');
   t.equal(decodePeerHello(reply as Buffer).nodeId, leader.id);
   const { end } = await client.append('meanwhile');
-  // An admission is due after an election timeout, 400 ms here.
-  await new Promise((resolve) => setTimeout(resolve, 1000));
+  // An admission is due after an election timeout.
+  await new Promise((resolve) => setTimeout(resolve, 1.5 * usualElectionTimeoutMs));
   t.equal((await leader.status()).endOffset, end, 'nothing else was ordered');
   websocket.terminate();
   await cluster.startNode(id);
