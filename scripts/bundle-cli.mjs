@@ -8,11 +8,11 @@ import { root } from './run-tap.mjs';
 
 /**
  * Replaces the call of `tuneV8` in the entry point. In a node that lives for seconds, V8's top optimizing tier costs a
- * fifth of the CPU time and does not repay it. A command on a data directory changes no flag, because its worker thread
- * could then not use the code cache of the built-in modules.
+ * fifth of the CPU time and does not repay it. Other commands change no flag, because V8 would then reject the code
+ * caches of all modules that they load.
  */
 const tuning = `
-  if (process.argv[2] === 'serve' || !process.argv.includes('--data')) {
+  if (process.argv[2] === 'serve') {
     require('node:v8').setFlagsFromString('--no-opt');
     tuneV8();
   }`;

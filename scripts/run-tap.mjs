@@ -3,6 +3,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, existsSync, mkdirSync, mkdtempSync, readdirSync } from 'node:fs';
 import { openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { constants, getPriority, setPriority } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
@@ -33,6 +34,7 @@ const errorLinesMax = 100;
  * @property {string[]} args For tap.
  * @property {NodeJS.ProcessEnv} env
  * @property {(file: string, testProcess: TestProcess) => void} onFailure Prints how to repeat a file.
+ * @property {boolean} [isBackground] Gives the processes a low CPU priority.
  * @property {(name: string) => string} [repeatProcess] The command that repeats a process of several files.
  */
 
@@ -67,6 +69,21 @@ function inheritedVariables() {
   return Object.fromEntries(Object.entries(process.env).filter(([name]) => !harmful.test(name)));
 }
 
+/** About a tenth of the CPU share of this process. The lowest priority would starve on a host with other work. */
+function backgroundPriority() {
+  const { PRIORITY_BELOW_NORMAL, PRIORITY_LOW } = constants.priority;
+  return Math.min(getPriority() + PRIORITY_BELOW_NORMAL, PRIORITY_LOW);
+}
+
+/**
+ * Whether tap prints directly to the terminal, instead of through the summary.
+ *
+ * @param {string[]} args
+ */
+export function printsDirectly(args) {
+  return args.some((each) => /^(-R|--reporter|-h$|--help$)/.test(each));
+}
+
 const interruptionGraceMs = 1000;
 
 /** The signal that has ended a run of tap. No later phase starts after one. */
@@ -76,9 +93,10 @@ let interruption;
  * @param {string[]} args
  * @param {NodeJS.ProcessEnv} env
  * @param {string} [errorFile] Receives standard error. With it, the output is summarized.
+ * @param {boolean} [isBackground]
  * @returns {Promise<boolean>} Whether it succeeded.
  */
-async function runTap(args, env, errorFile) {
+async function runTap(args, env, errorFile, isBackground = false) {
   if (interruption !== undefined) return false;
   const errors = errorFile === undefined ? undefined : openSync(join(root, errorFile), 'w');
   // npm has put the programs of the packages on the path.
@@ -88,6 +106,7 @@ async function runTap(args, env, errorFile) {
     env: { ...inheritedVariables(), ...env },
     shell: process.platform === 'win32',
   });
+  if (isBackground && tap.pid !== undefined) setPriority(tap.pid, backgroundPriority());
   if (errors !== undefined) {
     closeSync(errors);
     createInterface(tap.stdout).on('line', summarizer(console.log));
@@ -104,6 +123,9 @@ async function runTap(args, env, errorFile) {
   process.off('SIGINT', forward).off('SIGTERM', forward);
   return status === 0 && interruption === undefined;
 }
+
+/** @type {Promise<boolean> | undefined} Concurrent phases share one build. */
+let building;
 
 /** Tap would notice a change of its plugins only after it has loaded the old ones. Building takes longer than most tests. */
 async function buildTap() {
@@ -123,7 +145,7 @@ async function buildTap() {
  * @returns {Promise<boolean>} Whether all tests passed.
  */
 export async function runProcesses(processes, options) {
-  if (!(await buildTap())) return false;
+  if (!(await (building ??= buildTap()))) return false;
   mkdirSync(join(root, '.tap'), { recursive: true });
   const directory = `.tap/${basename(mkdtempSync(join(root, '.tap', 'run-')))}`;
   try {
@@ -132,9 +154,9 @@ export async function runProcesses(processes, options) {
     const env = { ...options.env, NODE_OPTIONS: `--import=${plainTests}` };
     const args = [`--save=${failures}`, ...options.args, ...entries];
     const errorFile = `${directory}/errors`;
-    const passed = options.args.some((each) => /^(-R|--reporter|-h$|--help$)/.test(each))
+    const passed = printsDirectly(options.args)
       ? await runTap(args, env)
-      : await runTap(['--reporter=tap', ...args], env, errorFile);
+      : await runTap(['--reporter=tap', ...args], env, errorFile, options.isBackground);
     if (interruption !== undefined) return false;
     const failed = linesOf(failures);
     const journals = entries.map(readJournal);

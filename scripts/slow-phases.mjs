@@ -1,5 +1,5 @@
 // How the slow tests run, which their folder decides. Simulations use a core each, and would starve the clusters that run in
-// real time, so the two kinds never run together.
+// real time, so they run before those, or beside them at a low priority.
 import { matches } from './fast-groups.mjs';
 import { ownProcess } from './run-tap.mjs';
 
@@ -31,6 +31,9 @@ const longestFirst = [
 
 /** How many processes of each phase run at a time. Real clusters often wait, but PM2 needs both cores. */
 const jobsByPhase = { simulations: 2, 'real processes': 3, PM2: 1 };
+
+/** The quick size has less load, but the same timeouts and leases to wait for. */
+const quickJobsByPhase = { ...jobsByPhase, 'real processes': 4 };
 
 /** @param {string} file */
 const isFast = (file) => file.endsWith('.test.js');
@@ -77,10 +80,10 @@ export function replayOf(failed) {
   };
 }
 
-/** @type {(processes: TestProcess[]) => Phase[]} */
-export function phasesOf(processes) {
+/** @type {(processes: TestProcess[], isQuick?: boolean) => Phase[]} */
+export function phasesOf(processes, isQuick = false) {
   const ordered = processes.toSorted((a, b) => rankOf(a) - rankOf(b));
-  const phases = Object.entries(jobsByPhase).map(([name, jobs]) => ({
+  const phases = Object.entries(isQuick ? quickJobsByPhase : jobsByPhase).map(([name, jobs]) => ({
     name,
     jobs,
     processes: ordered

@@ -11,7 +11,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { bundleCli } from './bundle-cli.mjs';
 import { lineOf, readFailedSeeds, recordFailedSeed } from './failed-seeds.mjs';
-import { ownProcess, root, runProcesses, sourceOf, testFiles } from './run-tap.mjs';
+import { ownProcess, printsDirectly, root, runProcesses, sourceOf, testFiles } from './run-tap.mjs';
 import { phasesOf, replayOf, seededProcess, variablesOf } from './slow-phases.mjs';
 import { commandWith, refuse, seedsFromVariables, splitArguments } from './test-arguments.mjs';
 
@@ -23,10 +23,10 @@ const failedSeedsFile = 'test/failed-seeds.txt';
 const commandLine = process.argv.slice(2);
 const { files: given, isInFolders, options: args } = splitArguments(commandLine);
 const isQuick = args.includes('--quick');
-const tapOptions = [
-  `--timeout=${isQuick ? 900 : 1800}`,
-  ...args.filter((each) => !['--quick', '--record', '--list'].includes(each)),
-];
+const tapOptions = args.filter((each) => !['--quick', '--record', '--list'].includes(each));
+const timeoutSeconds = isQuick ? 900 : 1800;
+/** A file in the background may get little CPU time until the other phase has ended. */
+const backgroundTimeoutSeconds = 2700;
 const chosen = seedsFromVariables();
 
 /** @type {SeededRun} */
@@ -53,11 +53,14 @@ function selectPhases() {
   const failedSeeds = readFailedSeeds(join(root, failedSeedsFile));
   // The gate omits a folder that the coverage runs, but the coverage replays no seeds.
   const named = splitArguments(commandLine.filter((each) => !each.startsWith('--omit=')));
-  return phasesOf([
-    ...given.map(ownProcess),
-    ...[...testFiles('.slow.js'), ...seeded].filter(isInFolders).map(seededProcess),
-    ...failedSeeds.filter(({ file }) => named.isInFolders(file)).map(replayOf),
-  ]);
+  return phasesOf(
+    [
+      ...given.map(ownProcess),
+      ...[...testFiles('.slow.js'), ...seeded].filter(isInFolders).map(seededProcess),
+      ...failedSeeds.filter(({ file }) => named.isInFolders(file)).map(replayOf),
+    ],
+    isQuick,
+  );
 }
 
 /** @type {(run: SeededRun, words: string[]) => string} */
@@ -78,21 +81,33 @@ function reportSeed(file) {
   console.log(`# To repeat it in every run, ${failedSeedsFile} needs: ${lineOf(failed)}`);
 }
 
-/** @type {(phases: Phase[], env: NodeJS.ProcessEnv) => Promise<boolean>} */
+/** @type {(phase: Phase, env: NodeJS.ProcessEnv, isBackground?: boolean) => Promise<boolean>} */
+function runPhase({ name, jobs, processes }, env, isBackground = false) {
+  console.log(`# Phase: ${name}, ${jobs} at a time${isBackground ? ', in the background' : ''}`);
+  const timeout = isBackground ? backgroundTimeoutSeconds : timeoutSeconds;
+  return runProcesses(processes, {
+    args: [`--jobs=${jobs}`, `--timeout=${timeout}`, ...tapOptions],
+    env,
+    isBackground,
+    onFailure(file, { replayed }) {
+      console.log(`# To repeat it: ${repeatFile(file, replayed ?? ownRun)}`);
+      if (replayed === undefined) reportSeed(file);
+    },
+  });
+}
+
+/**
+ * At quick size, real processes wait much of the time, and the simulations use the cores meanwhile.
+ *
+ * @type {(phases: Phase[], env: NodeJS.ProcessEnv) => Promise<boolean>}
+ */
 async function runPhases(phases, env) {
-  const results = [];
-  for (const { name, jobs, processes } of phases) {
-    console.log(`# Phase: ${name}, ${jobs} at a time`);
-    const passed = await runProcesses(processes, {
-      args: [`--jobs=${jobs}`, ...tapOptions],
-      env,
-      onFailure(file, { replayed }) {
-        console.log(`# To repeat it: ${repeatFile(file, replayed ?? ownRun)}`);
-        if (replayed === undefined) reportSeed(file);
-      },
-    });
-    results.push(passed);
-  }
+  const [first, second, ...later] = phases;
+  const overlaps = isQuick && second?.name === 'real processes' && !printsDirectly(tapOptions);
+  const results = overlaps
+    ? await Promise.all([runPhase(first, env, true), runPhase(second, env)])
+    : [];
+  for (const phase of overlaps ? later : phases) results.push(await runPhase(phase, env));
   return results.every(Boolean);
 }
 
