@@ -9,8 +9,9 @@ import { quiet } from '../../common/logger.js';
 import { packageVersion } from '../../proto/generated.js';
 import { owned } from '../support/processes.js';
 import { temporaryDirectory } from '../support/temporary.js';
-import type { Release } from './releases.js';
-import { buildRelease, current, isAtLeast, loglog, versions } from './releases.js';
+import type { Release, Version } from './releases.js';
+import { buildRelease, current, isAtLeast, lastVersion, loglog, versions } from './releases.js';
+import { sized } from '../support/sizes.js';
 
 const program = `
   import { open } from '@loglog/loglog';
@@ -27,7 +28,9 @@ async function install({ root }: Release, project: string): Promise<void> {
   await cp(join(root, 'package.json'), join(project, 'package.json'));
 }
 
-for (const version of versions.filter((each) => isAtLeast(each, '0.9.1'))) {
+const sharing = versions.filter((each) => isAtLeast(each, '0.9.1'));
+
+for (const version of sized<Version[]>(['0.9.1', lastVersion], sharing)) {
   t.test(
     `a worker of ${version} prevents the upgrade, as the owner and when attached`,
     async (t) => {

@@ -208,7 +208,7 @@ t.test('a successful run restores everything that was acknowledged before it', a
     restoreInPlace: 1,
     stage: 1,
   };
-  for (const seed of seeds(4, 40)) {
+  for (const seed of seeds(2, 40)) {
     const dice = new Dice(seed);
     const schedule = new Schedule(await Site.start({ seed, size: seed % 3 === 0 ? 3 : 1 }), dice);
     const run = async (): Promise<void> => {

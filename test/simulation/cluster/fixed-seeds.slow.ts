@@ -3,11 +3,12 @@ import t from 'tap';
 import { explain } from './failure.js';
 import { drawPlan } from './plan.js';
 import { runPlan } from './run-plan.js';
+import { sized } from '../../support/sizes.js';
 
-/** Chosen for their short time and their different faults; the members change in the first of each mode. */
+/** Chosen for their short time and their different faults; the members change in the first of each mode. determinism.slow.ts also runs 635. */
 const tried = [
-  { mode: 'survive', seeds: [635, 22] },
-  { mode: 'halt', seeds: [235, 14] },
+  { mode: 'survive', seeds: sized([22], [635, 22]) },
+  { mode: 'halt', seeds: sized([235], [235, 14]) },
 ] as const;
 
 for (const { mode, seeds } of tried) {

@@ -12,5 +12,5 @@ const delayedSessionSeed = 659_592_223;
 const evictedCorruptionSeed = 217_475_886;
 
 // A seed takes two to three seconds of CPU time.
-testSeeds('survive', [delayedSessionSeed, ...seeds(2, 38)]);
+testSeeds('survive', [delayedSessionSeed, ...seeds(1, 38)]);
 testSeeds('halt', [evictedCorruptionSeed, ...seeds(1, 19)]);

@@ -11,6 +11,15 @@ const variants = [
   'leader/other-cluster',
 ];
 
+/** The same holds for these, and the first has no fault. They still run for a mutant, which may need one role. */
+const mutantVariants = [
+  'follower/none',
+  'follower/frozen',
+  'follower/cut-inbound',
+  'leader/cut-outbound',
+];
+if (!('LOGLOG_MUTANT' in process.env)) variants.push(...mutantVariants);
+
 /** Defines a test for each selected scenario and seed. main.ts repeats a run. */
 export function testScenarios(isSelected: (name: string) => boolean): void {
   for (const [index, name] of [...scenarios.keys()].entries()) {

@@ -2,9 +2,13 @@
 import t from 'tap';
 import { seeds } from '../../support/seeds.js';
 import { CarelessOperator } from './careless-operator.js';
+import { atQuickSize } from '../../support/sizes.js';
+
+// Every run also replays a seed of this file from test/failed-seeds.txt, which suffices for the quick size.
+const skip = !('LOGLOG_MUTANT' in process.env) && atQuickSize;
 
 for (const seed of seeds(1, 3)) {
-  t.test(`no mistake of the operator loses an entry, seed ${seed}`, async (t) => {
+  t.test(`no mistake of the operator loses an entry, seed ${seed}`, { skip }, async (t) => {
     await t.resolves(new CarelessOperator(seed, (step) => t.comment(step)).run());
   });
 }

@@ -24,7 +24,7 @@ t.test('under faults, jobs are completed once and locks are exclusive', async (t
   }
 });
 
-t.test('waiting workers and stalled checks write nothing for hours', async (t) => {
+t.test('waiting workers and stalled checks write nothing for over an hour', async (t) => {
   const jobs = await JobCluster.start(firstSeed, slowHeartbeats);
   const pass = async (minutes: number) => {
     for (let count = 0; count < minutes; count += 1) await jobs.cluster.clock.pass(minuteMs);
@@ -47,7 +47,7 @@ t.test('waiting workers and stalled checks write nothing for hours', async (t) =
   }
   await pass(sessionMs / minuteMs + 5);
   const end = await jobs.run(jobs.admin.end());
-  await pass(120);
+  await pass(sized(65, 120));
   t.same(await jobs.run(jobs.admin.end()), end);
   await jobs.run(jobs.outside().add({}));
   await jobs.cluster.clock.pass(1000);

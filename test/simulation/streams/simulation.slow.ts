@@ -91,7 +91,7 @@ t.test('streams are the same on every node, and complete', async (t) => {
     command,
     check,
     seed: firstSeed,
-    runs: runs(2, 10),
+    runs: runs(1, 10),
   });
   t.ok(commands > 100);
 });

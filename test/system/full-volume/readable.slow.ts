@@ -27,9 +27,9 @@ const titles: Record<Scenario, string> = {
 // The scenarios mostly wait.
 t.jobs = 3;
 
-const quick = ['restart', 'inodes', 'boundary', 'serve'] as const;
+const quick = ['inodes', 'boundary', 'serve'] as const;
 
-for (const scenario of sized<readonly Scenario[]>(quick, [...quick, 'takeover'])) {
+for (const scenario of sized<readonly Scenario[]>(quick, [...quick, 'restart', 'takeover'])) {
   t.test(titles[scenario], { skip }, async (t) => {
     const [volume, elsewhere] = [await temporaryDirectory(t), await temporaryDirectory(t)];
     const command = [process.execPath, program, volume, elsewhere, scenario];

@@ -13,10 +13,11 @@ import { temporaryDirectory } from '../../support/temporary.js';
 import type { KeyCall } from './key-calls.js';
 import { performCall } from './key-calls.js';
 import { OperationRecorder } from './operation-recorder.js';
-import { buildChecker, checkHistory } from './porcupine.js';
+import { checkHistory } from './porcupine.js';
+import { sharedChecker } from './shared-checker.js';
 
 const directory = await temporaryDirectory(t);
-const checker = buildChecker(directory);
+const checker = await sharedChecker(t);
 const program = 'program' in checker ? checker.program : '';
 const skip = 'missing' in checker && checker.missing;
 

@@ -6,11 +6,12 @@ import { seeds } from '../../support/seeds.js';
 import { temporaryDirectory } from '../../support/temporary.js';
 import { runKeyHistory } from './key-history.js';
 import { keyStories } from './key-stories.js';
-import { buildChecker, checkHistory } from './porcupine.js';
+import { checkHistory } from './porcupine.js';
+import { sharedChecker } from './shared-checker.js';
 import { runHistory } from './run-history.js';
 
 const directory = await temporaryDirectory(t);
-const checker = buildChecker(directory);
+const checker = await sharedChecker(t);
 const program = 'program' in checker ? checker.program : '';
 const skip = 'missing' in checker && checker.missing;
 
