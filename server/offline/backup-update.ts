@@ -89,7 +89,7 @@ export async function updateBackup(
   for (let attempt = 1, source = first; ; attempt += 1, source = await describe()) {
     if (source.clusterId !== first.clusterId)
       throw new LogLogError('WRONG_CLUSTER', 'the log was deleted during the backup');
-    const update = await backup.update(source);
+    const update = await backup.update(withoutEmptyRange(source));
     if (update !== undefined) return update;
     if (attempt === attemptsMax) {
       const reason = `the log was trimmed faster than it was copied, ${attemptsMax} times`;
@@ -167,10 +167,13 @@ class Backup {
       if (!(await unlessOvertaken(source.copyTo(copy)))) return undefined;
       if (!isMostlyReclaimed(copy, source)) return extended();
     } else if (!isEmpty(copy)) {
-      if (!continues(copy.state, decodeBase(source.base, 'the base of the log')))
-        return { obstacle: 'history' };
-      if (!coversGap(reclaimed, copy.endOffset, firstOffset))
-        throw overtaken(copy.endOffset, firstOffset);
+      const base = decodeBase(source.base, 'the base of the log');
+      if (!continues(copy.state, base)) return { obstacle: 'history' };
+      if (!coversGap(reclaimed, copy.endOffset, firstOffset)) {
+        if (base.dataEnd > copy.endOffset) throw overtaken(copy.endOffset, firstOffset);
+        // The backup lacks no entry, but its hash chain cannot continue across the gap.
+        return { obstacle: 'reclaiming', hasOwnEntries: copy.state.dataEnd > copy.firstOffset };
+      }
     }
     const hasOwnEntries = await hasApplicationEntry(copy, reclaimed?.from ?? firstOffset);
     return { obstacle: 'reclaiming', hasOwnEntries };
@@ -223,6 +226,14 @@ class Backup {
       await disk.removeTree(staging);
     }
   }
+}
+
+/** A node also reports an expired range without entries as reclaimed. That is no reason to replace a backup. */
+function withoutEmptyRange(source: BackupSource): BackupSource {
+  const { reclaimed, firstOffset, base } = source;
+  if (reclaimed?.to !== firstOffset) return source;
+  const { dataEnd } = decodeBase(base, 'the base of the log');
+  return dataEnd === reclaimed.from ? { ...source, reclaimed: undefined } : source;
 }
 
 /** Whether the source is an earlier state of the lineage that the backup has. */

@@ -43,8 +43,8 @@ export class History {
   readonly #parts: HistoryParts;
   readonly #stopping = new AbortController();
   #cold: ColdReader | undefined;
-  /** The last result of `dataEndAt`. */
-  #trimmed = { offset: 0, dataEnd: 0 };
+  /** The last result of `dataEndAt`, unless it has failed. Concurrent callers share it. */
+  #trimmed: { readonly offset: number; readonly dataEnd: Promise<number> } | undefined;
   /** Set from the first failed read of the archive until the next successful one. */
   #outage: { readonly sinceMs: number; hasWarned: boolean } | undefined;
 
@@ -121,8 +121,11 @@ export class History {
 
   /** The end of the last entry before `offset`, which is `firstOffset`; 0 if there was none. */
   async dataEndAt(offset: number): Promise<number> {
-    if (this.#trimmed.offset === offset) return this.#trimmed.dataEnd;
-    const { dataEnd } = decodeBase(await this.base(offset), `the base at offset ${offset}`);
+    if (offset === 0) return 0;
+    if (this.#trimmed?.offset === offset) return this.#trimmed.dataEnd;
+    const what = `the base at offset ${offset}`;
+    const dataEnd = this.base(offset).then((bytes) => decodeBase(bytes, what).dataEnd);
+    dataEnd.catch(() => (this.#trimmed = undefined));
     this.#trimmed = { offset, dataEnd };
     return dataEnd;
   }

@@ -41,7 +41,10 @@ for (const [kind, node] of Object.entries(limits)) {
     await site.texts({ cursor: 'mailer' });
     await site.pass(boundMs);
     t.same(await site.texts(), [], 'its cursor holds nothing back');
-    t.ok((await site.cluster.node('n1').status()).firstOffset > end);
+    const { firstOffset } = await site.cluster.node('n1').status();
+    t.ok(firstOffset > end);
+    const { reclaimed } = await site.run(site.log.end());
+    t.same(reclaimed, { from: end, to: firstOffset }, 'clients before 0.12.0 rely on this range');
     await site.append('b');
     const [lag] = await site.run(site.log.cursors());
     t.ok(lag !== undefined && lag.oldestWaitMs < 1000);
