@@ -388,7 +388,7 @@ export class Attachment implements LocalRelay {
     if (isOwn && !isExclusive) hold.sharers = 0;
     if (yields !== true && !isOwn) this.#reserve();
     const own = { release: this.#parts.release, isCommand: this.#parts.contend === undefined };
-    link.send({ call: 0, type: 'hello', version: linkVersion, ...own });
+    link.send({ call: 0, type: 'hello', version: linkVersion, acceptsPem: true, ...own });
   }
 
   async #admit(owner: OwnerLink, ready: Ready): Promise<void> {

@@ -9,6 +9,7 @@ import type { NodeEvent } from '../../server/index.js';
 import type { Greeting, LinkToProcess, OwnerControl, ToOwner } from '../link/link.js';
 import { beatMs, compareReleases, linkVersion, plainError } from '../link/link.js';
 import type { LocalServices } from './local-services.js';
+import { withoutPem } from './shared-options.js';
 
 /** How long an owner that closes keeps serving while a successor loads its code. */
 const prepareMsMax = 3000;
@@ -24,6 +25,7 @@ interface Attached {
   hasSaidHello: boolean;
   release?: string | undefined;
   isCommand?: boolean;
+  acceptsPem?: boolean;
   /** Whether it has asked the owner to yield. */
   isClaiming?: true;
   isPreparing?: true;
@@ -144,7 +146,10 @@ export class LinkServer {
     else attached.calls?.receive(message);
   }
 
-  #hello(attached: Attached, { release, isCommand }: Extract<ToOwner, { type: 'hello' }>): void {
+  #hello(
+    attached: Attached,
+    { release, isCommand, acceptsPem }: Extract<ToOwner, { type: 'hello' }>,
+  ): void {
     // The application is never served by a node without its options. Its link closes when the lock is free.
     if (this.#greeting.isCommand === true && isCommand !== true) {
       this.#isEvicted = true;
@@ -153,6 +158,7 @@ export class LinkServer {
     attached.hasSaidHello = true;
     attached.release = typeof release === 'string' ? release : undefined;
     attached.isCommand = isCommand === true;
+    attached.acceptsPem = acceptsPem === true;
     this.#tellAttached();
     this.#admit(attached);
   }
@@ -192,7 +198,9 @@ export class LinkServer {
     if (state.name !== 'serving' || !attached.hasSaidHello || attached.calls !== undefined) return;
     const [{ service }, { link }] = [state, attached];
     attached.calls = service.serve(link);
-    link.send({ call: 0, type: 'ready', node: service.node, options: service.options });
+    const options =
+      attached.isOwn || attached.acceptsPem ? service.options : withoutPem(service.options);
+    link.send({ call: 0, type: 'ready', node: service.node, options });
   }
 
   /** Prefers a process that has asked, then the latest release, then the newest process, which a deployment replaces last. */

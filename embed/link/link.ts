@@ -70,6 +70,8 @@ export type ProcessControl = { readonly call: 0 } &
         readonly version: number;
         readonly release?: string;
         readonly isCommand?: boolean;
+        /** Whether it accepts PEM text in the option `tls`. Releases before 0.12.0 do not. */
+        readonly acceptsPem?: boolean;
       }
     | { readonly type: 'yield' }
     /** From the owner's own process, which is about to exit. */
