@@ -1,11 +1,8 @@
 /** `loglog append`: appends its arguments, or files or standard input split into entries. */
 import { Command, Option } from 'commander';
 import { randomUUID } from 'node:crypto';
-import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
-import type { Readable } from 'node:stream';
 import { internal } from '../../client/internal.js';
-import { reasonOf, untilAborted } from '../../common/call-scope.js';
 import type { Client, Position, Ticket, Writer } from '../../index.js';
 import { LogLogError, withOutcome } from '../../proto/errors.js';
 import { bodyBytesMax, entryLengthBytes } from '../../proto/limits.js';
@@ -22,6 +19,7 @@ import {
 } from '../shared/command-options.js';
 import type { Framing } from '../shared/frames.js';
 import { entriesOf, inputFrames, lineWarning } from '../shared/frames.js';
+import { chunksOf } from '../shared/input-chunks.js';
 import { Interruption } from '../shared/interruption.js';
 import { Output, startProgress, warn } from '../shared/output.js';
 
@@ -30,8 +28,6 @@ const entryTimeoutMs = 30_000;
 
 /** Entries in flight, or acknowledged and not printed yet. */
 const entriesPendingMax = 65_536;
-
-const fileChunkBytes = 2 ** 20;
 
 interface AppendCommandOptions extends ClusterOptions, JsonOption {
   readonly frame: (typeof inputFrames)[number];
@@ -142,9 +138,14 @@ async function runAppend(texts: readonly string[], options: AppendCommandOptions
       if (options.log === undefined) checked ??= warnIfShared(client);
       return output.line(options.json ? JSON.stringify({ offset, end }) : String(offset));
     };
-    if (expect === undefined)
-      await appendEach(client, input, { timeoutMs, totalBytes, print, unit, interrupted });
-    else await appendTogether(client, input(interrupted), { timeoutMs, expect, print });
+    try {
+      if (expect === undefined)
+        await appendEach(client, input, { timeoutMs, totalBytes, print, unit, interrupted });
+      else await appendTogether(client, input(interrupted), { timeoutMs, expect, print });
+    } catch (error) {
+      if (error !== interrupted.reason) throw error;
+      warn('interrupted; nothing was appended');
+    }
     await checked;
   });
   const flushed = async (): Promise<void> => {
@@ -270,26 +271,6 @@ async function* entriesIn(
       yield entry;
     }
   }
-}
-
-/** A stop throws instead of ending the input, so that half a line is never stored as an entry. */
-async function* chunksOf(
-  file: string | undefined,
-  stop: AbortSignal,
-): AsyncGenerator<Buffer, void> {
-  const stream: Readable =
-    file === undefined ? process.stdin : createReadStream(file, { highWaterMark: fileChunkBytes });
-  const chunks: AsyncIterator<Buffer> = stream[Symbol.asyncIterator]();
-  while (!stop.aborted) {
-    const chunk = await untilAborted(chunks.next(), stop);
-    if (chunk.done === true) return;
-    yield chunk.value;
-  }
-  // The stream has read ahead, and a pipe cannot take those bytes back.
-  const buffered = stream.read(stream.readableLength) as Buffer | null;
-  stream.destroy();
-  if (buffered !== null) yield buffered;
-  throw reasonOf(stop);
 }
 
 /** Undefined for standard input, pipes and devices. */

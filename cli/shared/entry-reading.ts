@@ -7,7 +7,7 @@ import type { DecodedOperation } from '../../streams/entry-decoder.js';
 import { decodeEntry, isRecord } from '../../streams/entry-decoder.js';
 import type { ClusterOptions } from './command-options.js';
 import { warn } from './output.js';
-import { reportOutages } from './outage-notices.js';
+import { checkLog, reportOutages } from './outage-notices.js';
 
 export interface RecordsOption {
   readonly records: 'raw' | 'decode' | 'hide';
@@ -55,6 +55,7 @@ export async function withOutageNotices(
   work: () => Promise<void>,
 ): Promise<void> {
   const ended = new AbortController();
-  if (follow === true) void reportOutages(client, node, ended.signal);
+  if (follow === true)
+    void reportOutages('log', (limits) => checkLog(client, node, limits), ended.signal);
   await work().finally(() => ended.abort());
 }

@@ -1,7 +1,8 @@
 /** Tells the user of `--follow` about an outage. A node without a quorum keeps its readers, and looks like an idle log. */
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { CallOptions } from '../../common/call-scope.js';
 import type { Client } from '../../index.js';
-import { asLogLogError } from '../../proto/errors.js';
+import { asLogLogError, LogLogError } from '../../proto/errors.js';
 import { warn } from './output.js';
 
 const checkIntervalMs = 1000;
@@ -9,34 +10,37 @@ const checkIntervalMs = 1000;
 /** An election takes at most this long with default settings. */
 const timeoutMs = 3000;
 
-/** Prints one line when the log becomes unavailable, and one when it is back, until the signal is aborted. Never rejects. */
+/** Prints one line when `check` begins to fail, and one when it passes again, until the signal is aborted. Never rejects. */
 export async function reportOutages(
-  client: Client,
-  node: string | undefined,
+  subject: 'log' | 'stream',
+  check: (limits: CallOptions) => Promise<unknown>,
   signal: AbortSignal,
 ): Promise<void> {
   for (let wasDown = false; ;) {
     await sleep(checkIntervalMs, undefined, { signal }).catch(() => undefined);
-    const problem = await problemOf(client, node, signal);
+    const problem = await check({ timeoutMs, signal }).then(
+      () => undefined,
+      (error: unknown) => asLogLogError(error).message,
+    );
     if (signal.aborted) return;
     const isDown = problem !== undefined;
-    if (isDown && !wasDown) warn(`the log is unavailable, and reading waits for it: ${problem}`);
-    if (wasDown && !isDown) process.stderr.write('note: the log is available again; resuming\n');
+    if (isDown && !wasDown)
+      warn(`the ${subject} is unavailable, and reading waits for it: ${problem}`);
+    if (wasDown && !isDown)
+      process.stderr.write(`note: the ${subject} is available again; resuming\n`);
     wasDown = isDown;
   }
 }
 
-async function problemOf(
+/** Throws if the log, or the node that it is read from, is unavailable. */
+export async function checkLog(
   client: Client,
   node: string | undefined,
-  signal: AbortSignal,
-): Promise<string | undefined> {
-  try {
-    await client.end({ timeoutMs, signal });
-    if (node === undefined) return undefined;
-    const [status] = (await client.status({ node, timeoutMs, signal })).nodes;
-    return status?.reachable === false ? status.error.message : status?.impairment?.reason;
-  } catch (error) {
-    return asLogLogError(error).message;
-  }
+  limits: CallOptions,
+): Promise<void> {
+  await client.end(limits);
+  if (node === undefined) return;
+  const [status] = (await client.status({ node, ...limits })).nodes;
+  const problem = status?.reachable === false ? status.error.message : status?.impairment?.reason;
+  if (problem !== undefined) throw new LogLogError('UNAVAILABLE', problem);
 }

@@ -81,6 +81,18 @@ t.test('after a signal, append has stored whole lines, and printed each offset',
   }
 });
 
+t.test('an interrupted append --expect says that it has stored nothing', async (t) => {
+  const { dataEnd } = await client.end();
+  const append = start(t, 'append', '--expect', String(dataEnd));
+  // More than a pipe holds, so the command has begun to read.
+  await new Promise((resolve) =>
+    append.child.stdin.write(`${'x'.repeat(999)}\n`.repeat(900), resolve),
+  );
+  append.child.kill('SIGTERM');
+  t.same([await append.ended, (await client.end()).dataEnd], ['SIGTERM', dataEnd]);
+  t.match(append.stderr, 'nothing was appended');
+});
+
 t.test('an outage is reported by append and by tail --follow', async (t) => {
   const follower = start(t, 'tail', '--follow', '--last', '1');
   const [failing, impatient] = [start(t, 'append', '--timeout', '4s'), start(t, 'append')];
@@ -102,6 +114,30 @@ t.test('an outage is reported by append and by tail --follow', async (t) => {
   );
   t.match(follower.stderr, /^warning: the log is unavailable.*\nnote: .*resuming\n$/);
 });
+
+t.test(
+  'streams append finishes its lines at a signal, and streams tail reports an outage',
+  async (t) => {
+    await shell.output(['streams', 'append', 'numbers', '--create', 'application/json', '0']);
+    const follower = start(t, 'streams', 'tail', 'numbers');
+    const append = start(t, 'streams', 'append', 'numbers', '--close');
+    append.child.stdin.write('1\n');
+    await until('the commands', () => follower.stdout === '0\n1\n');
+    await cluster.killNodes(['n1']);
+    append.child.stdin.write('2\n3\n4');
+    await until('the warning', () => follower.stderr);
+    append.child.kill('SIGTERM');
+    await cluster.restart('n1');
+    t.same([await append.ended, append.stderr], ['SIGTERM', '']);
+    await shell.output(['streams', 'append', 'numbers', '5']);
+    await until(
+      'reading',
+      () => follower.stdout.endsWith('5\n') && /resuming/.test(follower.stderr),
+    );
+    t.equal(follower.stdout, '0\n1\n2\n3\n5\n');
+    t.match(follower.stderr, /^warning: the stream is unavailable.*\nnote: .*resuming\n$/);
+  },
+);
 
 t.test('append, tail --cursor and cursors work on a stopped application', async (t) => {
   const directory = await temporaryDirectory(t);
