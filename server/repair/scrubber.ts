@@ -17,6 +17,9 @@ import { nothingRepaired } from './log-repair.js';
 import type { RepairOptions } from './segment-repair.js';
 import { finalNextBase } from './segment-repair.js';
 
+/** A starting node has enough to read. */
+const firstDelayMsMin = 60_000;
+
 /** Sets the pace: called after every read, with its length. */
 type Pause = (bytes: number) => Promise<void>;
 
@@ -44,19 +47,25 @@ export class Scrubber {
     this.#settings = settings;
   }
 
-  /** The first scrub begins after an interval, since a starting node has enough to read. */
+  /** The first scrub begins at a random point of the interval, because a node may always restart before its end. */
   start(): void {
-    this.#timer = this.#clock.after(this.#settings.scrubIntervalMs, () => {
-      void this.#scrubAll().then(() => {
-        if (!this.#isStopped) this.start();
-      });
-    });
+    const { scrubIntervalMs } = this.#settings;
+    const delayMs = Math.max(firstDelayMsMin, Math.floor(this.#hashOfTime() * scrubIntervalMs));
+    this.#scrubAfter(Math.min(delayMs, scrubIntervalMs));
   }
 
   stop(): void {
     this.#isStopped = true;
     this.#timer?.cancel();
     this.#endPause();
+  }
+
+  #scrubAfter(delayMs: number): void {
+    this.#timer = this.#clock.after(delayMs, () => {
+      void this.#scrubAll().then(() => {
+        if (!this.#isStopped) this.#scrubAfter(this.#settings.scrubIntervalMs);
+      });
+    });
   }
 
   async #scrubAll(): Promise<void> {
@@ -83,9 +92,14 @@ export class Scrubber {
    */
   #segmentsInScanOrder(): number[] {
     const { segments } = this.#log;
-    this.#startFraction ??= bodyChecksum(Buffer.from(String(this.#clock.wallMs()))) / 2 ** 32;
+    this.#startFraction ??= this.#hashOfTime();
     const first = Math.floor(this.#startFraction * segments.length);
     return [...segments.slice(first), ...segments.slice(0, first)];
+  }
+
+  /** From 0 to 1. */
+  #hashOfTime(): number {
+    return bodyChecksum(Buffer.from(String(this.#clock.wallMs()))) / 2 ** 32;
   }
 
   /** Rejects when the node stops. */

@@ -1,3 +1,4 @@
+import type { Test } from 'tap';
 import t from 'tap';
 import { quiet } from '../../../common/logger.js';
 import { batchEnd } from '../../../proto/batch.js';
@@ -153,7 +154,8 @@ t.test('a segment that was cut off meanwhile is not created again', async (t) =>
   await log.close();
 });
 
-t.test('every segment is checked although a daily restart interrupts each scrub', async (t) => {
+/** An open log, and the calls with which the check of a segment begins. */
+async function observedLog(t: Test) {
   const log = await closedLog(120, 2500);
   const disk = log.disk.crash();
   const { log: opened } = await openLog(disk, options);
@@ -163,6 +165,11 @@ t.test('every segment is checked although a daily restart interrupts each scrub'
     onRepaired: () => undefined,
   });
   const checks = t.capture(repair, 'optionsFor', repair.optionsFor.bind(repair));
+  return { log, opened, repair, checks };
+}
+
+t.test('every segment is checked although a daily restart interrupts each scrub', async (t) => {
+  const { log, opened, repair, checks } = await observedLog(t);
   const clock = new VirtualClock();
   const daySeconds = 86_400;
   const settings = {
@@ -181,5 +188,30 @@ t.test('every segment is checked although a daily restart interrupts each scrub'
     for (const { args } of checks().slice(0, -1)) checked.add(args[0]);
   }
   t.strictSame(checked, new Set(opened.segments));
+  await opened.close();
+});
+
+t.test('a node that restarts every ten minutes scrubs about once per hour', async (t) => {
+  const { opened, repair, checks } = await observedLog(t);
+  const clock = new VirtualClock();
+  const settings = {
+    scrubIntervalMs: 3_600_000,
+    scrubBytesPerSecondMax: 8 * 2 ** 20,
+    logCount: () => 1,
+    logger: quiet,
+  };
+  let [early, later] = [0, 0];
+  for (let life = 0; life < 24 * 6; life += 1) {
+    const scrubber = new Scrubber(opened, repair, clock, settings);
+    scrubber.start();
+    await clock.pass(59_000);
+    early += checks().length;
+    await clock.pass(541_000);
+    later += checks().length;
+    scrubber.stop();
+  }
+  t.equal(early, 0, 'never in the first minute');
+  const scrubs = later / opened.segments.length;
+  t.ok(scrubs >= 12 && scrubs <= 36, `${scrubs} scrubs in a day`);
   await opened.close();
 });
