@@ -28,7 +28,7 @@ import { LevelCompaction } from './level-compaction.js';
 import { locateValues, scan, verifiedValue } from './level-content.js';
 import { LevelSnapshot } from './level-snapshot.js';
 import type { Source } from './level-source.js';
-import { fileSource, openSource } from './level-source.js';
+import { fileSourceAt, openSource } from './level-source.js';
 import type { Database } from './level-database.js';
 import { destroyDatabase, explainedByDamage } from './level-database.js';
 import {
@@ -311,9 +311,9 @@ export class LevelDisk implements StateDisk {
     const database = this.#database;
     // This range is empty, so it only flushes the write-ahead log, which the reader would have to load.
     await database.compactRange('~', '~');
-    const files = await fileSource(this.#directory).catch(() => undefined);
+    const files = await fileSourceAt(this.#directory, this.#lastBatch).catch(() => undefined);
     // A compaction has deleted one of the files. The next check tries again.
-    if (files?.lastBatch !== this.#lastBatch) return;
+    if (files === undefined) return;
     await this.#compaction?.close();
     this.#source = files;
     try {

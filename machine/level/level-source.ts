@@ -65,13 +65,30 @@ async function databaseSource(database: Database): Promise<Source> {
 }
 
 /** Nothing may be written while the result is in use. */
-export async function fileSource({ location }: StoreDirectory): Promise<Source> {
+async function fileSource({ location }: StoreDirectory): Promise<Source> {
   const reader = await LevelReader.open(location);
   const [first, second] = reader.entries(markerPrefix);
   const keys = [first, second].flatMap((entry) => entry?.[0] ?? []);
+  const lastBatch = checkedMarker(keys.filter((key) => key.startsWith(markerPrefix))) ?? 0;
+  return readerSource(reader, lastBatch);
+}
+
+/**
+ * Like `fileSource`, but undefined unless the files end with this batch. A search for the marker would block the event loop,
+ * because it passes the tombstones of earlier markers.
+ */
+export async function fileSourceAt(
+  { location }: StoreDirectory,
+  lastBatch: number,
+): Promise<Source | undefined> {
+  const reader = await LevelReader.open(location);
+  return reader.get(markerPrefix + lastBatch) && readerSource(reader, lastBatch);
+}
+
+function readerSource(reader: LevelReader, lastBatch: number): Source {
   return {
     database: undefined,
-    lastBatch: checkedMarker(keys.filter((key) => key.startsWith(markerPrefix))) ?? 0,
+    lastBatch,
     get: (key) => reader.get(key),
     getText: (key) => reader.get(key),
     entries: (from) => fileSlices(reader, from),

@@ -91,3 +91,13 @@ t.test('the reader that stands in for LevelDB follows a compaction', async (t) =
   await database.compactRange('\0', '\x7f');
   t.strictSame(reader.get(`k:${key}`)?.subarray(1), valueOf(key, 1));
 });
+
+t.test('a reopening does not scan the tombstones of batch markers synchronously', async (t) => {
+  const { disk } = await filled(t, 10, { historyBytesMax: -Infinity });
+  const { prototype } = LevelReader;
+  const scans = t.capture(prototype, 'entries', Reflect.get(prototype, 'entries'));
+  const before = await databaseOf(t, disk);
+  await write(disk);
+  t.equal(before.status, 'closed', 'the store has reopened its database');
+  t.equal(scans().length, 0);
+});
