@@ -1,6 +1,8 @@
 /** Reads a file or standard input until it ends or the command is stopped. */
-import { createReadStream } from 'node:fs';
+import { createReadStream, fstatSync, open } from 'node:fs';
+import { Socket } from 'node:net';
 import type { Readable } from 'node:stream';
+import { promisify } from 'node:util';
 import { reasonOf, untilAborted } from '../../common/call-scope.js';
 
 const fileChunkBytes = 2 ** 20;
@@ -11,7 +13,7 @@ export async function* chunksOf(
   stop: AbortSignal,
 ): AsyncGenerator<Buffer, void> {
   const stream: Readable =
-    file === undefined ? process.stdin : createReadStream(file, { highWaterMark: fileChunkBytes });
+    file === undefined ? process.stdin : await untilAborted(openFile(file), stop);
   const chunks: AsyncIterator<Buffer> = stream[Symbol.asyncIterator]();
   while (!stop.aborted) {
     const chunk = await untilAborted(chunks.next(), stop);
@@ -23,4 +25,12 @@ export async function* chunksOf(
   stream.destroy();
   if (buffered !== null) yield buffered;
   throw reasonOf(stop);
+}
+
+/** A file stream would wait for a named pipe in the thread pool, which blocks the exit. Only Linux can poll one reliably. */
+async function openFile(file: string): Promise<Readable> {
+  const fd = await promisify(open)(file, 'r');
+  if (process.platform === 'linux' && fstatSync(fd).isFIFO())
+    return new Socket({ fd, readable: true, writable: false });
+  return createReadStream(file, { fd, highWaterMark: fileChunkBytes });
 }

@@ -1,5 +1,8 @@
 /** `tail --cursor`, the lag of consumers, and pipelines that meet a signal or an outage. */
+import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
+import { createWriteStream } from 'node:fs';
+import { join } from 'node:path';
 import type { Test } from 'tap';
 import t from 'tap';
 import { connect, open } from '../../index.js';
@@ -92,6 +95,27 @@ t.test('an interrupted append --expect says that it has stored nothing', async (
   t.same([await append.ended, (await client.end()).dataEnd], ['SIGTERM', dataEnd]);
   t.match(append.stderr, 'nothing was appended');
 });
+
+t.test(
+  'append reads a named pipe, and exits after a failure',
+  { skip: process.platform !== 'linux' },
+  async (t) => {
+    const path = join(await temporaryDirectory(t), 'pipe');
+    execFileSync('mkfifo', [path]);
+    await client.logs.create('piped');
+    const args = ['append', '--log', 'piped', '--file', path];
+    createWriteStream(path).end('one\ntwo\n');
+    t.equal((await shell.lines(...args)).length, 2);
+    const [append, pipe] = [start(t, ...args), createWriteStream(path)];
+    t.teardown(() => void pipe.destroy());
+    pipe.write('three\n');
+    await until('the offset', () => append.stdout);
+    await client.logs.delete('piped');
+    pipe.write('four\n');
+    t.not(await append.ended, 0);
+    t.match(append.stderr, 'UNKNOWN_LOG');
+  },
+);
 
 t.test('an outage is reported by append and by tail --follow', async (t) => {
   const follower = start(t, 'tail', '--follow', '--last', '1');
