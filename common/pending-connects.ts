@@ -16,14 +16,15 @@ const lookups = new Map<string, { readonly startMs: number; result: Promise<Look
 const connecting = new Set<Socket>();
 
 /** Concurrent lookups of a name share one, because a lookup cannot be cancelled and occupies a thread of the pool. */
-export function lookUpHost(host: string): Promise<LookupAddress[]> {
-  const pending = lookups.get(host);
+export function lookUpHost(host: string, hints = 0): Promise<LookupAddress[]> {
+  const key = `${hints} ${host}`;
+  const pending = lookups.get(key);
   if (pending !== undefined) return pending.result;
   const startMs = systemClock.monotonicMs();
   if (isExiting() && [...lookups.values()].some((other) => startMs - other.startMs > pendingMsMax))
     return Promise.reject(exitError());
-  const result = dns.lookup(host, { all: true }).finally(() => lookups.delete(host));
-  lookups.set(host, { startMs, result });
+  const result = dns.lookup(host, { all: true, hints }).finally(() => lookups.delete(key));
+  lookups.set(key, { startMs, result });
   return result;
 }
 

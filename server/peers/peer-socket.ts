@@ -11,8 +11,9 @@ import type { ConnectionOptions } from './peer-connections.js';
 const trialIntervalMs = 2000;
 
 /** A later attempt takes over a pending lookup, so a resolver that is slower than one attempt still serves. */
-const lookup: LookupFunction = (host, { all }, callback) => {
-  callbackify(lookUpHost)(host, (error, found) => {
+const lookup: LookupFunction = (host, { all, hints }, callback) => {
+  // The hints omit an address family that this host lacks. Its errors would hide that a peer refuses connections.
+  callbackify(() => lookUpHost(host, hints))((error, found) => {
     if (error) callback(error, '');
     else callback(null, all ? found : (found[0]?.address ?? ''), found[0]?.family);
   });
