@@ -20,6 +20,8 @@ const stageNames: Readonly<Record<DialStage, string>> = {
   identifying: 'the first status request',
 };
 
+const stageOrder = Object.keys(stageNames);
+
 export interface Winner {
   readonly session: Session;
   readonly endpoint: string;
@@ -33,7 +35,7 @@ export interface RaceHandlers {
   /** Returns the endpoints of this answer that should be dialled. */
   onResolved(endpoints: readonly string[]): readonly string[];
   onWon(winner: Winner): void;
-  /** Called when no dial is left. */
+  /** Called when no dial is left, with the error of the one that got furthest. */
   onFailed(error: LogLogError): void;
 }
 
@@ -51,6 +53,7 @@ export class DialRace {
   #untried: string[] = [];
   /** The time since a round began or a dial advanced. */
   #stalledMs = 0;
+  #furthestFailure: { readonly progress: number; readonly error: LogLogError } | undefined;
 
   constructor(dialler: Dialler, handlers: RaceHandlers) {
     this.#dialler = dialler;
@@ -84,6 +87,7 @@ export class DialRace {
 
   #beginRound(): void {
     this.#stalledMs = 0;
+    this.#furthestFailure = undefined;
     this.#untried = [...this.#handlers.lastEndpoints()];
     if (!this.#isResolving) void this.#run(undefined);
   }
@@ -97,12 +101,21 @@ export class DialRace {
     if (!this.#dials.delete(dial)) return;
     if (result instanceof Error) {
       dial.controller.abort(result);
+      const error = this.#noteFailure(dial.stage, result);
       if (this.#untried.length > 0 && !this.#isResolving) void this.#run(this.#untried.shift());
-      else if (this.#dials.size === 0) this.#handlers.onFailed(result);
+      else if (this.#dials.size === 0) this.#handlers.onFailed(error);
     } else {
       this.cancel();
       this.#handlers.onWon(result);
     }
+  }
+
+  /** Returns the error of this round. An unreachable IPv6 address must not hide a TLS error at the IPv4 address. */
+  #noteFailure(stage: DialStage, error: LogLogError): LogLogError {
+    const progress = stageOrder.indexOf(stage);
+    if (this.#furthestFailure === undefined || progress > this.#furthestFailure.progress)
+      this.#furthestFailure = { progress, error };
+    return this.#furthestFailure.error;
   }
 
   async #advance(dial: Dial, given: string | undefined): Promise<Winner> {

@@ -54,7 +54,7 @@ class FakeSession implements Session {
   }
 }
 
-/** A connection to n1. Its endpoints are the ids of nodes, `refusing` or `dropping`. */
+/** A connection to n1. Its endpoints are the ids of nodes, `refusing`, `untrusted` or `dropping`. */
 function connecting() {
   const fake = new FakeCluster(3);
   const { clock } = fake;
@@ -68,9 +68,13 @@ function connecting() {
       if (network.endpoints.length === 0) throw unreachable('no such name');
       return network.endpoints;
     },
-    async dial(endpoint, signal) {
+    async dial(endpoint, signal, onStage) {
       dials.push(signal);
       if (endpoint === 'refusing') throw unreachable('refused');
+      if (endpoint === 'untrusted') {
+        onStage('securing');
+        throw unreachable('unknown CA');
+      }
       await untilAborted(sleep(endpoint === 'dropping' ? 1e9 : network.dialMs), signal);
       sessions.unshift(new FakeSession(fake, endpoint));
       return sessions[0] as Session;
@@ -113,6 +117,12 @@ t.test('each address of a name is tried', async (t) => {
   const { network, nodeId } = connecting();
   network.endpoints = ['refusing', 'dropping', 'n1'];
   t.equal(await nodeId(500), 'n1');
+});
+
+t.test('the error is that of the address that got furthest', async (t) => {
+  const { network, nodeId } = connecting();
+  network.endpoints = ['refusing', 'untrusted', 'refusing'];
+  await t.rejects(nodeId(), { message: /unknown CA/ });
 });
 
 t.test('the last addresses serve while the resolver fails or hangs', async (t) => {
