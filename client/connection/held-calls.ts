@@ -1,4 +1,5 @@
 /** Calls that wait for a session. They start in their order, or fail without having been sent. */
+import { AsyncResource } from 'node:async_hooks';
 import { listenForAbort } from '../../common/abort-listeners.js';
 import { reasonOf } from '../../common/call-scope.js';
 import type { LogLogError } from '../../proto/errors.js';
@@ -44,6 +45,8 @@ export class HeldCalls {
   unary<Reply>(start: Start<Promise<Reply>>, signal: AbortSignal): Promise<Reply> {
     return new Promise((resolve, reject) => {
       if (signal.aborted) return reject(reasonOf(signal));
+      // The call must carry the trace of its own caller, not that of the one who began the dial.
+      const caller = new AsyncResource('LogLogHeldCall');
       const unlisten = listenForAbort(signal, () => {
         this.#calls.delete(call);
         call.fail(reasonOf(signal));
@@ -51,7 +54,7 @@ export class HeldCalls {
       const call: HeldCall = {
         start(session) {
           unlisten();
-          resolve(start(session));
+          resolve(caller.runInAsyncScope(() => start(session)));
         },
         fail(error) {
           unlisten();

@@ -7,6 +7,7 @@ import {
   SimpleSpanProcessor,
 } from '@opentelemetry/sdk-trace-node';
 import t from 'tap';
+import { grpcTransportAs } from '../../../client/transport/grpc-transport.js';
 import { loglogMethods } from '../../../proto/methods.js';
 import { EmbeddedCluster } from '../../support/embedded-cluster.js';
 import { echo, serveEcho } from '../api/relay/fixture.js';
@@ -66,6 +67,20 @@ t.test('a node continues the trace of any gRPC client', async (t) => {
   t.match(spansOf(traceId).get('loglog.v1.LogLogService/Status'), {
     parentSpanContext: { spanId: 'b7ad6b7169203331' },
   });
+});
+
+t.test('each call that waits for a connection continues its own trace', async (t) => {
+  const cluster = await EmbeddedCluster.start(t, 1);
+  await (await cluster.client()).append('first');
+  const connection = grpcTransportAs({}).open(cluster.node('n1').address);
+  t.teardown(() => connection.close());
+  const end = () => connection.service.end({ linearizable: false }, new AbortController().signal);
+  const requests = ['a', 'b'].map((name) => trace.getTracer('test').startSpan(name));
+  await Promise.all(
+    requests.map((span) => context.with(trace.setSpan(context.active(), span), end)),
+  );
+  for (const { traceId, spanId } of requests.map((span) => span.spanContext()))
+    t.equal(spansOf(traceId).get('loglog.v1.LogLogService/End')?.parentSpanContext?.spanId, spanId);
 });
 
 t.test('each call on a relay stream continues its own trace', async (t) => {
