@@ -293,7 +293,10 @@ export class ClusterView {
 
   /** All members may be replaced before an idle client's next call. A lost cluster is found only by this check. */
   #checkMembersLater(): void {
-    const delayMs = this.discovery.state.name === 'lost' ? slowCheckMs : idleCheckMs;
+    let delayMs = this.discovery.state.name === 'lost' ? slowCheckMs : idleCheckMs;
+    // Dials keep a process alive. In an outage, its unclosed clients therefore check together, which leaves a gap to exit.
+    if (this.#connections.failures.size > 0)
+      delayMs += checkMs - ((this.environment.clock.monotonicMs() + checkMs) % delayMs);
     this.#membersCheck?.cancel();
     if (this.closing.aborted) return;
     this.#membersCheck = this.environment.backgroundTimers?.after(delayMs, this.#checkMembers);

@@ -72,7 +72,7 @@ export class NodeConnection implements Connection {
   #tickMs = Infinity;
   /** The time since a call was made or awaited. */
   #unusedMs = 0;
-  /** Replaces `stallMsMax` while a large upload is unconfirmed. */
+  /** Replaces `stallMsMax` for a session that may hide an upload. It doubles with each such session. */
   #uploadStallMsMax = stallMsMax;
   #lastEndpoints: readonly string[] = [];
   #expectedNode: string | undefined;
@@ -118,6 +118,10 @@ export class NodeConnection implements Connection {
     const error = unreachable('the connection was closed');
     this.#enter({ name: 'closed', error });
     this.#held.failAll(error);
+  }
+
+  get #nowMs(): number {
+    return this.#parts.clock.monotonicMs();
   }
 
   get #current(): WatchedSession | undefined {
@@ -230,9 +234,7 @@ export class NodeConnection implements Connection {
       winner.session.close();
       return this.#enter({ name: 'ready', watched: silent });
     }
-    // Some proxies hide the progress of an upload, which then silences every new session until it gets more time.
-    const maySendSlowly = silent.isUploading && silent.watchedMs - silent.silentMs < stallMsMax;
-    this.#uploadStallMsMax = maySendSlowly
+    this.#uploadStallMsMax = silent.mayHideUpload(this.#nowMs)
       ? Math.min(2 * this.#uploadStallMsMax, silenceMsMax)
       : stallMsMax;
     this.#adopt(winner);
@@ -241,7 +243,7 @@ export class NodeConnection implements Connection {
 
   /** Dials beside a ready session if this reply gives a reason, at most once per `attemptMs`. */
   #verify(watched: WatchedSession, reply: NodeStatus | LogLogError): void {
-    const nowMs = this.#parts.clock.monotonicMs();
+    const nowMs = this.#nowMs;
     if (this.#state.name !== 'ready' || watched !== this.#current) return;
     if (this.#race !== undefined || nowMs - this.#doubtedMs < attemptMs) return;
     const doubt = doubtIn(reply, this.#address, this.#expectedNode);
@@ -270,7 +272,7 @@ export class NodeConnection implements Connection {
     const { session, reply } = winner;
     if (!(reply instanceof LogLogError)) this.#expectedNode ??= reply.nodeId;
     session.owner = { service: this.service, onEnd: () => this.#enter({ name: 'idle' }) };
-    this.#enter({ name: 'ready', watched: new WatchedSession(winner) });
+    this.#enter({ name: 'ready', watched: new WatchedSession(winner, this.#nowMs) });
   }
 
   #destroy(former: WatchedSession): void {
@@ -316,8 +318,10 @@ export class NodeConnection implements Connection {
     if (this.#state.name === 'opening') this.#enter({ name: 'idle' });
   }
 
-  #isSilent({ silentMs, isUploading }: WatchedSession): boolean {
-    return silentMs >= (isUploading ? this.#uploadStallMsMax : stallMsMax);
+  #isSilent(watched: WatchedSession): boolean {
+    return (
+      watched.silentMs >= (watched.mayHideUpload(this.#nowMs) ? this.#uploadStallMsMax : stallMsMax)
+    );
   }
 
   #judge(watched: WatchedSession): void {

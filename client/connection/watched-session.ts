@@ -8,7 +8,7 @@ import type {
   UploadHandlers,
   UploadStream,
 } from '../../proto/service.js';
-import { attemptMs, largeUploadBytes } from '../timing.js';
+import { attemptMs, largeUploadBytes, stallMsMax } from '../timing.js';
 import type { Winner } from './dial-race.js';
 import type { Session } from './network.js';
 
@@ -17,8 +17,7 @@ export class WatchedSession {
   readonly endpoint: string;
   readonly firstReply: Winner['reply'];
   silentMs = 0;
-  /** The sum of all ticks. */
-  watchedMs = 0;
+  readonly #openedMs: number;
   /** Unary calls and tails in progress. */
   #awaited = 0;
   /** Open upload streams. An idle one awaits nothing. */
@@ -29,7 +28,8 @@ export class WatchedSession {
   #isSubscribed = false;
   #checkedBytes: number;
 
-  constructor({ session, endpoint, reply }: Winner) {
+  constructor({ session, endpoint, reply }: Winner, openedMs: number) {
+    this.#openedMs = openedMs;
     this.session = session;
     this.endpoint = endpoint;
     this.firstReply = reply;
@@ -40,12 +40,14 @@ export class WatchedSession {
     return this.#awaited > 0;
   }
 
-  get isUploading(): boolean {
-    return this.session.unconfirmedBytes >= largeUploadBytes;
-  }
-
   get hasCalls(): boolean {
     return this.#awaited + this.#uploads > 0;
+  }
+
+  /** Some proxies hide the progress of a large upload, which then silences every session soon after it has opened. */
+  mayHideUpload(nowMs: number): boolean {
+    const workedMs = nowMs - this.#openedMs - this.silentMs;
+    return workedMs < stallMsMax && this.session.unconfirmedBytes >= largeUploadBytes;
   }
 
   /** Returns whether further ticks are needed. */
@@ -56,7 +58,6 @@ export class WatchedSession {
     const owesReply = this.isAwaited || this.#isUnanswered || !session.isOpen;
     this.silentMs = owesReply && bytes === this.#checkedBytes ? this.silentMs + elapsedMs : 0;
     this.#checkedBytes = bytes;
-    this.watchedMs += elapsedMs;
     if (this.silentMs >= attemptMs) void this.#sharedPing();
     return session.tick?.() === true || owesReply;
   }

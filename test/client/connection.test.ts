@@ -198,6 +198,8 @@ t.test('an upload without visible progress gets more time on each session', asyn
     return nodeId().catch(() => 'failed');
   };
   t.same([await upload(), await upload(), await upload()], ['failed', 'failed', 'n1']);
+  newest().silence();
+  await t.rejects(nodeId(7000), { message: /was silent/ }, 'but not on one that has worked');
 });
 
 t.test('a session to the wrong node is replaced when the name is correct', async (t) => {

@@ -5,6 +5,8 @@ import type { Connection } from '../../client/transport/transport.js';
 import { LogLogError } from '../../proto/errors.js';
 import { ProcessClock } from '../../testing/process-clock.js';
 import { SimulatedCluster } from '../../testing/simulated-cluster.js';
+import { ClusterView } from '../../client/cluster-view.js';
+import { FakeCluster } from './fake-cluster.js';
 
 t.test('an idle client sends no requests while its token is rejected', async (t) => {
   const cluster = await SimulatedCluster.start({ size: 3 });
@@ -43,4 +45,24 @@ t.test('an idle client sends no requests while its token is rejected', async (t)
   await cluster.clock.run(client.end());
   t.ok((await idleRequests()) > 0, 'the checks resume after a call with a new token');
   await cluster.clock.run(client.close());
+});
+
+t.test('the idle clients of a process check together during an outage', async (t) => {
+  const fake = new FakeCluster(1);
+  const { clock } = fake;
+  const views = [];
+  for (let i = 0; i < 3; i += 1) {
+    const view = new ClusterView({ ...fake.environment, backgroundTimers: clock }, ['n1:7600']);
+    views.push(view);
+    await clock.run(view.ready(view.closing));
+    await clock.pass(1700);
+  }
+  const seconds: number[] = [];
+  fake.node('n1').status = async () => {
+    seconds.push(Math.round(clock.monotonicMs() / 1000));
+    throw new LogLogError('UNAVAILABLE', 'no reply');
+  };
+  await clock.pass(27_000);
+  t.same(seconds.slice(-6), [25, 25, 25, 30, 30, 30]);
+  for (const view of views) view.close(new LogLogError('CLOSED', 'done'));
 });
