@@ -51,7 +51,10 @@ t.test('streams, shards, jobs and machines outlive their log', async (t) => {
   }
   await addBacklog(before.queue());
   const backlog = await backlogOf(before.queue());
-  const { dataEnd } = await before.loglog.client.end();
+  // A store is not saved for the entries of other machines.
+  let jobsEnd = Infinity;
+  for await (const { data, end } of before.loglog.client.read({ last: 100 }))
+    if (data.includes('"calls":')) jobsEnd = end;
   const old = await machines(before.loglog.client);
   await Promise.all([old.counter.submit('7'), old.people?.submit('Ada')]);
   await before.loglog.client.logs.create('orders');
@@ -66,8 +69,8 @@ t.test('streams, shards, jobs and machines outlive their log', async (t) => {
   await stock.close();
   await Promise.all([old.counter.close(), old.people?.close(), before.close()]);
   await untilStreamsSaved(site, 'n1', paths);
-  for (const store of ['n1/data/streams', 'n1/data/jobs'])
-    await until(store, async () => (await savedContent(site.path(store))).applied >= dataEnd);
+  const jobs = site.path('n1/data/jobs');
+  await until('the jobs are saved', async () => (await savedContent(jobs)).applied >= jobsEnd);
   await site.killAll();
 
   await site.run('rm "$(ls n1/data/log/*.segment | tail -n 1)"');
