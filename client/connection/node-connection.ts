@@ -26,6 +26,7 @@ import {
   silenceMsMax,
   slowCheckMs,
   stallMsMax,
+  unreachableMs,
   unusedMsMax,
 } from '../timing.js';
 import type { Connection } from '../transport/transport.js';
@@ -319,6 +320,7 @@ export class NodeConnection implements Connection {
   }
 
   #isSilent(watched: WatchedSession): boolean {
+    if (watched.isSuspect) return watched.silentMs >= unreachableMs;
     return (
       watched.silentMs >= (watched.mayHideUpload(this.#nowMs) ? this.#uploadStallMsMax : stallMsMax)
     );
@@ -328,6 +330,7 @@ export class NodeConnection implements Connection {
     const isUnused = this.#unusedMs >= unusedMsMax && !watched.hasCalls;
     if (isUnused || watched.silentMs >= silenceMsMax) return this.#enter({ name: 'idle' });
     const name = this.#isSilent(watched) ? 'silent' : 'ready';
+    watched.isSuspect ||= name === 'silent';
     if (name !== this.#state.name) this.#enter({ name, watched });
     if (name === 'silent' && this.#unusedMs <= attemptMs) this.#dial();
   }

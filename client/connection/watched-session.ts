@@ -17,6 +17,8 @@ export class WatchedSession {
   readonly endpoint: string;
   readonly firstReply: Winner['reply'];
   silentMs = 0;
+  /** Set after a long silence, until a ping returns. Arriving bytes prove one direction, while TCP may back off in the other. */
+  isSuspect = false;
   readonly #openedMs: number;
   /** Unary calls and tails in progress. */
   #awaited = 0;
@@ -125,8 +127,10 @@ export class WatchedSession {
   #sharedPing(): Promise<boolean> {
     return (this.#ping ??= this.session.ping().then((isAnswered) => {
       this.#ping = undefined;
-      if (isAnswered) this.#noteReply();
-      return isAnswered;
+      if (!isAnswered) return false;
+      this.isSuspect = false;
+      this.#noteReply();
+      return true;
     }));
   }
 

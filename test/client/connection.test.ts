@@ -179,6 +179,22 @@ t.test('a silent session stays while a new one would not work either', async (t)
   t.equal(openSockets(), 1);
 });
 
+t.test('a session that recovers in only one direction is replaced soon', async (t) => {
+  const { clock, network, status, nodeId, newest } = connecting();
+  await nodeId();
+  const first = newest();
+  network.endpoints = ['dropping'];
+  first.silence();
+  status().catch(() => undefined);
+  await clock.pass(13_100);
+  network.endpoints = ['n1'];
+  first.bytes += 100;
+  await clock.pass(500);
+  first.bytes += 100;
+  await clock.pass(2500);
+  t.notOk(first.isOpen);
+});
+
 t.test('a session that moves bytes is not silent', async (t) => {
   const { clock, status, nodeId, newest, dials } = connecting();
   await nodeId();
