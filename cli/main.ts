@@ -40,6 +40,7 @@ const commands = new Map<string, () => Promise<Command>>([
   ['survey', async () => (await import('./commands/survey.js')).surveyCommand()],
   ['recover', async () => (await import('./commands/recover.js')).recoverCommand()],
   ['salvage', async () => (await import('./commands/salvage.js')).salvageCommand()],
+  ['secret', async () => (await import('./commands/secret.js')).secretCommand()],
   ['certs', async () => (await import('./commands/certs/certs.js')).certsCommand()],
   ['token', async () => (await import('./commands/token.js')).tokenCommand()],
   ['bench', async () => (await import('./commands/bench/bench.js')).benchCommand()],

@@ -1,5 +1,6 @@
 import type { Logger } from '../common/logger.js';
 import { checkOptions, optionTypes } from '../common/option-types.js';
+import { defaultClientPort } from '../common/parse/host-lists.js';
 import { backgroundTimers, emitWarning, systemClock, systemRandom } from '../common/system.js';
 import { loadTracing } from '../common/tracing.js';
 import { parseAddresses } from './arguments.js';
@@ -19,7 +20,7 @@ export interface ConnectOptions extends CallOptions, ClientIdentity {
 
 /**
  * Connects to the cluster that has a node at one of the addresses (`host:port`, in an array or separated
- * by commas). Rejects with UNAVAILABLE if none replies within `timeoutMs`, 10 s by default.
+ * by commas). With `secret`, the port defaults to 7609. Rejects with UNAVAILABLE if none replies within `timeoutMs`, 10 s by default.
  *
  * ```js
  * import { connect } from '@loglog/loglog';
@@ -37,14 +38,16 @@ export async function connect(
     clusterId: optionTypes.text,
     logger: optionTypes.object,
     tls: optionTypes.object,
+    secret: optionTypes.text,
     token: optionTypes.token,
     ...callOptionTypes,
   });
-  const { clusterId, logger, tls, token, ...call } = options;
+  const { clusterId, logger, tls, secret, token, ...call } = options;
   await loadTracing();
-  const { grpcTransportAs } = await import('./transport/grpc-transport.js');
+  const { openGrpcTransport } = await import('./transport/grpc-transport.js');
   const client = createTracedClient({
-    transport: grpcTransportAs({
+    transport: await openGrpcTransport({
+      secret,
       ...(tls !== undefined && { tls }),
       ...(token !== undefined && { token: checkedTokenSource(token) }),
     }),
@@ -52,7 +55,7 @@ export async function connect(
     backgroundTimers,
     emitWarning,
     random: systemRandom,
-    seeds: parseAddresses(cluster),
+    seeds: parseAddresses(cluster, secret === undefined ? undefined : defaultClientPort),
     ...(clusterId !== undefined && { clusterId }),
     ...(logger !== undefined && { logger }),
   });

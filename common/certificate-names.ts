@@ -2,6 +2,15 @@
 import type { Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
 
+/** The common name of the CA of a secret is this, a space, and the fingerprint. */
+export const secretCaName = 'loglog secret';
+
+/** Marks the certificate of a client that holds the secret itself. An exported certificate lacks it. */
+export const secretHolderUri = 'loglog:secret';
+
+/** A TLS handshake can name a host, but not an IP address. A node with a secret has this name, at whatever address. */
+export const anyNodeName = 'loglog';
+
 /** Who the other side is, as its certificate says. */
 export interface CertificateNames {
   readonly commonName: string;

@@ -18,10 +18,29 @@ export interface TlsPaths {
   readonly ca?: string | Uint8Array;
 }
 
+/** Derived from a secret, in PEM. */
+export interface SecretCertificates {
+  readonly cert: string;
+  readonly key: string;
+  readonly ca: string;
+  readonly fingerprints: readonly string[];
+}
+
 export type Certificates = Readonly<Partial<Record<keyof TlsPaths, Buffer>>>;
 
-/** Throws CONFIG_INVALID if a file is missing, or has no certificate or key. */
-export function readCertificates(paths: TlsPaths): Certificates {
+/**
+ * The CAs of a secret are trusted in addition to `ca`. Its certificate is used only if `paths` has none, so that a cluster
+ * can move to a secret in steps. Throws CONFIG_INVALID if a file is missing, or has no certificate or key.
+ */
+export function readCertificates(paths: TlsPaths, derived?: SecretCertificates): Certificates {
+  const given = readGiven(paths);
+  if (derived === undefined) return given;
+  const { cert = derived.cert, key = derived.key, ca = '' } = given;
+  const trusted = Buffer.from(`${derived.ca}${ca.toString()}`);
+  return { cert: Buffer.from(cert), key: Buffer.from(key), ca: trusted };
+}
+
+function readGiven(paths: TlsPaths): Certificates {
   const named = Object.entries(paths).filter(([, value]) => value !== undefined);
   const contents = named.map(([name, value]) => [name, contentOf(name, value)] as const);
   const certificates: Certificates = Object.fromEntries(contents);
@@ -78,12 +97,13 @@ export async function liveCertificates(
   paths: TlsPaths,
   clock: Clock,
   logger: Logger,
+  derived?: SecretCertificates,
 ): Promise<LiveFiles<Certificates>> {
   const files = tlsPathsIn(paths);
   const endMs = clock.monotonicMs() + renewalMsMax;
   for (;;) {
     try {
-      return new LiveFiles(files, () => readCertificates(paths), logger);
+      return new LiveFiles(files, () => readCertificates(paths, derived), logger);
     } catch (error) {
       if (!isHalfRenewed(error) || clock.monotonicMs() > endMs) throw error;
     }

@@ -1,4 +1,5 @@
 /** Binding a server to an address, with errors that name it. */
+import { once } from 'node:events';
 import type { Server, Socket } from 'node:net';
 import { assert, LogLogError } from '../proto/errors.js';
 import { addEmitter } from './keep-alive.js';
@@ -14,17 +15,15 @@ export interface ListenAddress {
 
 /** Resolves to the address that was bound, as `host:port`; throws ADDRESS_IN_USE or CONFIG_INVALID. */
 export async function listen(server: Server, at: ListenAddress, logger: Logger): Promise<string> {
-  await new Promise<void>((resolve, reject) => {
-    const fail = (error: Error) => reject(listenError(error, hostPort(at.host, at.port)));
-    server.once('error', fail);
-    server.listen(
-      { host: at.host, port: at.port, ...(at.reusePort && { reusePort: true }) },
-      () => {
-        server.off('error', fail);
-        resolve();
-      },
-    );
-  });
+  try {
+    await bind(server, at).catch((error: NodeJS.ErrnoException) => {
+      // `::` stands for every interface of either family, also on a kernel without IPv6.
+      if (at.host !== '::' || error.code !== 'EAFNOSUPPORT') throw error;
+      return bind(server, { ...at, host: '0.0.0.0' });
+    });
+  } catch (error) {
+    throw listenError(error as NodeJS.ErrnoException, hostPort(at.host, at.port));
+  }
   addEmitter(server.on('connection', (socket) => addEmitter(socket)));
   // A TLS handshake can complete after the server has closed its connections, and would keep it open indefinitely.
   server.on('secureConnection', (socket: Socket) => {
@@ -35,6 +34,10 @@ export async function listen(server: Server, at: ListenAddress, logger: Logger):
   const address = server.address();
   assert(address !== null && typeof address === 'object', 'a TCP server has a TCP address');
   return hostPort(address.address, address.port);
+}
+
+async function bind(server: Server, { host, port, reusePort }: ListenAddress): Promise<void> {
+  await once(server.listen({ host, port, ...(reusePort && { reusePort }) }), 'listening');
 }
 
 function listenError(error: NodeJS.ErrnoException, address: string): LogLogError {

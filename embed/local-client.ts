@@ -28,7 +28,10 @@ export function localClientOptions(
 }
 
 /** To the other nodes, with this node's certificate. Like the server, it is loaded only by the processes that need it. */
-export async function transportAs(tls: NodeOptions['tls']): Promise<Transport> {
-  const { grpcTransportAs } = await import('../client/transport/grpc-transport.js');
-  return grpcTransportAs(tls === undefined ? {} : { tls });
+export async function transportAs({
+  tls,
+  secret,
+}: Pick<NodeOptions, 'tls' | 'secret'>): Promise<Transport> {
+  const { openGrpcTransport } = await import('../client/transport/grpc-transport.js');
+  return openGrpcTransport({ ...(tls !== undefined && { tls }), secret });
 }

@@ -24,7 +24,7 @@ export { verifyDirectory } from './offline/verify-directory.js';
 export type { NodeEvent } from './replica/node-event.js';
 export { checkNode, ServerNode } from './node/node.js';
 export { createUsageMemory } from './access/shared-usage.js';
-export type { StreamsSecurity } from './node/streams-security.js';
+export type { StreamsSecurity, StreamsSecurityOptions } from './node/streams-security.js';
 export { openStreamsSecurity } from './node/streams-security.js';
 export type { Monitoring } from './node/monitoring.js';
 export { openSecurity } from './node/security.js';
@@ -33,7 +33,7 @@ export { consolePath, isConsoleRequest, routeUpgrades } from './observe/console-
 export type { Access } from './access/access.js';
 export { coversLog, coversStream, defaultLog, seesLog } from './access/client-rules.js';
 export type { Allowed, Principal } from './access/principal.js';
-export type { NodeOptions } from './settings/options.js';
+export type { NodeOptions, StartOptions } from './settings/options.js';
 export {
   checkName,
   defaults,
@@ -46,7 +46,7 @@ export { loadIdentity } from './identity/identity.js';
 export { checkMigrated } from './identity/migration-state.js';
 export type { Migrated } from './offline/migration.js';
 export { migrateDirectory } from './offline/migration.js';
-export type { DeprecatedNodeOptions } from './node/deprecated-options.js';
+export type { DeprecatedNodeOptions, GivenNodeOptions } from './node/deprecated-options.js';
 export { currentOptions } from './node/deprecated-options.js';
 export { openStore, withStore } from './archive/stores/open-store.js';
 export type { Restored, RestorePoint } from './offline/archive-restore.js';

@@ -20,15 +20,16 @@ import { factsOf } from '../../embed/link/link.js';
 import type { ThreadLimits } from '../../embed/thread/gateway-link.js';
 import { createThreadLimits, gatewayServices } from '../../embed/thread/gateway-link.js';
 import { maxYoungGenerationSizeMb, WorkerThread } from '../../embed/thread/worker-thread.js';
-import type { NodeOptions, Streams } from '../../index.js';
+import type { Streams } from '../../index.js';
 import { assert, LogLogError, withOutcome } from '../../proto/errors.js';
 import type { CallServer, ToNode } from '../../proto/port.js';
+import type { StreamsSecurityOptions } from '../../server/index.js';
 import { createUsageMemory } from '../../server/index.js';
 
 export interface HttpSettings {
   /** The value of `--streams`. */
   readonly address: string;
-  readonly security: Pick<NodeOptions, 'tls' | 'access' | 'insecure' | 'clusterName'>;
+  readonly security: StreamsSecurityOptions;
   readonly origins: readonly string[] | undefined;
   readonly longPollMs: number | undefined;
 }

@@ -1,11 +1,11 @@
 /** The built-in machines of `loglog serve`, from the start of the node to its shutdown. */
 import { consoleHost } from '../../client/internal.js';
 import { Host, openMachines } from '../../embed/machines.js';
-import type { Logger, Node, NodeOptions, Streams } from '../../index.js';
+import type { Logger, Node, Streams } from '../../index.js';
 import type { LogLogError } from '../../proto/errors.js';
 import { asLogLogError } from '../../proto/errors.js';
+import type { StartOptions } from '../../server/index.js';
 import { openStreamsSecurity } from '../../server/index.js';
-import type { HttpSettings } from './http-threads.js';
 import { HttpThreads } from './http-threads.js';
 import type { ProcessOptions } from './serve-options.js';
 import type { ServedStreams } from './serve-streams.js';
@@ -29,20 +29,20 @@ export interface ListeningThreads {
  * is ready while the threads are still loading.
  */
 export async function listenOnThreads(
-  { tls, access, insecure, clusterName }: NodeOptions,
+  { logger: _logger, ...security }: StartOptions,
   { streams: address, streamsThreads = 1, streamsOrigins: origins, longPoll }: ProcessOptions,
   logger: Logger,
 ): Promise<ListeningThreads | undefined> {
   if (address === undefined || streamsThreads === 1) return undefined;
-  const security = { tls, access, insecure, clusterName } as HttpSettings['security'];
   const settings = { address, security, origins, longPollMs: longPoll };
   const threads = new HttpThreads(streamsThreads - 1, settings, logger);
-  return { threads, url: urlOf(await threads.listen(listenAddress(address)), tls !== undefined) };
+  const hasTls = (security.tls ?? security.secret) !== undefined;
+  return { threads, url: urlOf(await threads.listen(listenAddress(address)), hasTls) };
 }
 
 export function startStreams(
   node: Node,
-  options: NodeOptions,
+  options: StartOptions,
   flags: ProcessOptions,
   logger: Logger,
   listening: ListeningThreads | undefined,

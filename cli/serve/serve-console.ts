@@ -8,7 +8,8 @@ import { listen } from '../../common/listen.js';
 import { quiet } from '../../common/logger.js';
 import type { Sources } from '../../console/backend/cluster-overview.js';
 import type { ConsoleOptions } from '../../console/backend/web-console.js';
-import type { Node, NodeOptions } from '../../index.js';
+import type { Node } from '../../index.js';
+import type { StartOptions } from '../../server/index.js';
 import { assert, LogLogError } from '../../proto/errors.js';
 import type { ConsoleHandler } from '../../server/index.js';
 import { consolePath, isConsoleRequest, openSecurity, routeUpgrades } from '../../server/index.js';
@@ -51,7 +52,7 @@ export async function openConsole(options: ConsoleOptions): Promise<ConsoleHandl
 /** Serves the console until the node stops, and returns its URL. */
 export async function serveNodeConsole(
   node: Node,
-  options: NodeOptions,
+  options: StartOptions,
   { consoleOrigins: origins = [] }: ConsoleFlags,
   streams: Sources['streams'],
 ): Promise<string> {
@@ -71,7 +72,7 @@ export async function serveNodeConsole(
     ),
   });
   host.observer.mount(handler);
-  return `${options.tls === undefined ? 'http' : 'https'}://${node.httpAddress}${consolePath}`;
+  return `${(options.tls ?? options.secret) === undefined ? 'http' : 'https'}://${node.httpAddress}${consolePath}`;
 }
 
 /** Either the port of `--http`, whose other requests are forwarded to n1, or a port to use if it is free. */

@@ -1,19 +1,20 @@
 /** The options of `loglog serve`. Each flag is also an environment variable and a key of the configuration file. */
 import { Option } from 'commander';
 import { formatDuration } from '../../common/parse/duration.js';
+import { defaultPeerPort, parsePeerHosts } from '../../common/parse/host-lists.js';
+import { hasSecret } from '../../common/secret/secret.js';
 import type { NodeOptions } from '../../index.js';
 import { defaults, parseZone } from '../../server/index.js';
 import { archiveOptions } from './archive-options.js';
 import type { LogLevel } from '../shared/command-options.js';
 import {
+  addressList,
   keepHistoryOption,
   logLevelOption,
   parseAddress,
-  parseAddresses,
   parseBytes,
   parseDurationOrZero,
   parseListenAddress,
-  parsePeers,
   retentionOptions,
   timeoutOption,
 } from '../shared/command-options.js';
@@ -82,12 +83,12 @@ export const nodeOptions: NamedOptions = {
   listen: address('--listen <host:port>', 'listen address for clients'),
   peers: new Option(
     '--peers <id=host:port,...>',
-    'peer addresses of all nodes, including this one',
-  ).argParser(parsePeers),
+    'peer addresses of all nodes, including this one; with LOGLOG_SECRET, their hosts suffice',
+  ).argParser((text) => parsePeerHosts(text, hasSecret(process.env))),
   join: new Option(
     '--join <host:port,...>',
     'join a running cluster through these peer addresses (instead of --peers)',
-  ).argParser(parseAddresses),
+  ).argParser(addressList(defaultPeerPort)),
   peerListen: address(
     '--peer-listen <host:port>',
     'listen address for peers (default: from --peers)',

@@ -2,6 +2,7 @@
 import { Command, Option } from 'commander';
 import { splitList } from '../../common/parse/address.js';
 import { lacksUnit } from '../../common/parse/duration.js';
+import { defaultClientPort, parseHosts, parsePeerHosts } from '../../common/parse/host-lists.js';
 import { invalidOrigin, parseOrigin } from '../../common/parse/origin.js';
 import {
   parseAddresses,
@@ -11,6 +12,7 @@ import {
   parseDuration,
 } from '../../common/parse/setting-values.js';
 import { parseTimeOrAge } from '../../common/parse/time.js';
+import { hasSecret } from '../../common/secret/secret.js';
 import type { Client } from '../../index.js';
 import type { DirectoryClient } from '../../embed/directory/connect.js';
 import { LogLogError } from '../../proto/errors.js';
@@ -45,8 +47,26 @@ export interface NodeOption {
 export const clusterOption = () =>
   new Option('--cluster <host:port,...>', 'client addresses of one or more nodes')
     .env('LOGLOG_CLUSTER')
-    .default(defaultCluster, "the 'loglog dev' cluster")
-    .argParser(parseAddresses);
+    .default(listedHosts() ?? defaultCluster, "the 'loglog dev' cluster")
+    .argParser(addressList(defaultClientPort));
+
+/** With a secret, an address may omit its port. */
+export function addressList(defaultPort: number): (text: string) => string[] {
+  return (text) => (hasSecret(process.env) ? parseHosts(text, defaultPort) : parseAddresses(text));
+}
+
+/** With the variables of a node that has a secret, commands reach its cluster at the default client port. */
+function listedHosts(): string[] | undefined {
+  const list = process.env['LOGLOG_PEERS'];
+  if (list === undefined || !hasSecret(process.env)) return undefined;
+  try {
+    const addresses = Object.values(parsePeerHosts(list, true));
+    return [...new Set(addresses.map((each) => each.replace(/\d+$/, String(defaultClientPort))))];
+  } catch {
+    // The node reports its own settings.
+    return undefined;
+  }
+}
 
 export const logOption = (): Option =>
   new Option('--log <name>', 'use this named log instead of the default log').argParser(

@@ -3,6 +3,7 @@ import type { Command } from 'commander';
 import { Option } from 'commander';
 import type { ClientIdentity } from '../../client/transport/grpc-transport.js';
 import { parsePath } from '../../common/paths.js';
+import { secretIn } from '../../common/secret/secret.js';
 import { variableName } from './variables.js';
 
 export interface IdentityOptions {
@@ -37,7 +38,9 @@ export function identityOf({ token, ...options }: IdentityOptions): ClientIdenti
   const { tlsCa: ca, tlsCert: cert, tlsKey: key, tlsServerName: serverName } = options;
   // An empty variable is treated as unset.
   const named = Object.entries({ ca, cert, key, serverName }).filter(([, value]) => value);
+  const secret = secretIn(process.env);
   return {
+    ...(secret !== undefined && { secret }),
     ...(named.length > 0 && { tls: Object.fromEntries(named) }),
     ...(token && { token }),
   };

@@ -5,10 +5,12 @@ import { kubernetesVariable } from '../../common/variable-names.js';
 
 const prefix = 'LOGLOG_';
 
-/** Flags of client commands that can be set through a variable. */
+/** Settings of client commands that can be set through a variable. The secret has no flag, which the process list would show. */
 export const clientSettings = [
   'cluster',
   'token',
+  'secret',
+  'secret-file',
   'tls-ca',
   'tls-cert',
   'tls-key',

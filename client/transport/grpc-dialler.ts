@@ -9,6 +9,7 @@ import { connect as connectTls } from 'node:tls';
 import type { HostPort } from '../../common/parse/address.js';
 import { invalidAddress, isLoopback, splitAddress } from '../../common/parse/address.js';
 import { abortConnectAtExit, lookUpHost } from '../../common/pending-connects.js';
+import { explainOtherSecret } from '../../common/secret/secret-mismatch.js';
 import type { LogLogError } from '../../proto/errors.js';
 import { unreachable } from '../../proto/grpc.js';
 import { withoutResolver } from '../arguments.js';
@@ -21,6 +22,8 @@ import { GrpcSession } from './grpc-session.js';
 export interface DiallerSettings extends SessionSettings {
   /** Returns the options for a handshake with this host. Undefined without TLS. */
   readonly tlsOptions: ((host: string) => ConnectionOptions) | undefined;
+  /** The fingerprints of the client's secrets. */
+  readonly fingerprints?: readonly string[] | undefined;
 }
 
 export class GrpcDialler implements Dialler {
@@ -66,7 +69,9 @@ export class GrpcDialler implements Dialler {
     try {
       if (this.#settings.tlsOptions !== undefined) {
         onStage('securing');
-        socket = connectTls({ ...this.#settings.tlsOptions(target.host), socket: tcp });
+        const secure = connectTls({ ...this.#settings.tlsOptions(target.host), socket: tcp });
+        explainOtherSecret(secure, this.#settings.fingerprints);
+        socket = secure;
         await once(socket.on('error', ignore), 'secureConnect', { signal });
       }
       onStage('greeting');
@@ -78,7 +83,7 @@ export class GrpcDialler implements Dialler {
     } catch (error) {
       const reason = messageOf(error).replace(
         /^(Failed to connect|Connection closed before) .*/,
-        'it closed the connection; it may require TLS, or may have rejected the client certificate',
+        'it closed the connection; it may require TLS or a secret, or may have rejected the client certificate',
       );
       throw unreachable(reason, error);
     }

@@ -81,7 +81,7 @@ function canStartWorker(logger: Logger): boolean {
 
 function inWorker(plan: Plan, logger: Logger): Contender {
   return new WorkerThread<ToOwner, FromOwner>(
-    nodeOptionsOf(plan).id,
+    nodeOptionsOf(plan).id ?? 'node',
     { plan },
     logger,
   ).releaseOnSignal();

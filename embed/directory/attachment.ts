@@ -295,14 +295,14 @@ export class Attachment implements LocalRelay {
     return undefined;
   }
 
-  /** Throws if the directory is lost, because a takeover would start the node of its replacement. */
+  /** Throws if the directory is lost, because a takeover would start the node of its replacement, or if this process lacks the secret. */
   #contend(kind: Plan['kind']): Contender | undefined {
     const { directory, hold, contendAsCommand } = this.#parts;
     const contend = this.#parts.contend ?? (kind === 'successor' ? undefined : contendAsCommand);
     if (this.#contender !== undefined || !this.isUsable || contend === undefined)
       return this.#contender;
-    const loss = hold.loss();
-    if (loss !== undefined) throw loss;
+    const obstacle = hold.loss() ?? this.#review.options.secretProblem(directory);
+    if (obstacle !== undefined) throw obstacle;
     const [options, { contentsId }] = [this.#review.options.forTakeover, hold];
     this.#contender = contend({ directory, options, contentsId, canYield: true, kind });
     return this.#contender;

@@ -9,7 +9,7 @@ import type { NodeEvent } from '../../server/index.js';
 import type { Greeting, LinkToProcess, OwnerControl, ToOwner } from '../link/link.js';
 import { beatMs, compareReleases, linkVersion, plainError } from '../link/link.js';
 import type { LocalServices } from './local-services.js';
-import { withoutPem } from './shared-options.js';
+import { forEarlierRelease, withoutSecret } from './shared-options.js';
 
 /** How long an owner that closes keeps serving while a successor loads its code. */
 const prepareMsMax = 3000;
@@ -198,8 +198,8 @@ export class LinkServer {
     if (state.name !== 'serving' || !attached.hasSaidHello || attached.calls !== undefined) return;
     const [{ service }, { link }] = [state, attached];
     attached.calls = service.serve(link);
-    const options =
-      attached.isOwn || attached.acceptsPem ? service.options : withoutPem(service.options);
+    const shared = attached.acceptsPem ? service.options : forEarlierRelease(service.options);
+    const options = attached.isOwn ? service.options : withoutSecret(shared);
     link.send({ call: 0, type: 'ready', node: service.node, options });
   }
 

@@ -19,7 +19,7 @@ export async function withStoredNames(plan: Plan, disk: Disk): Promise<Plan> {
   if (stored === undefined) return plan;
   const names = { id: stored.nodeId, clusterName: stored.clusterName };
   const options = namesCluster(plan.options) ? plan.options : { ...names, ...plan.options };
-  const { id, clusterName } = nodeOptionsOf({ directory, options });
+  const { id = names.id, clusterName } = nodeOptionsOf({ directory, options });
   const advice = `${nameAdvice}${restoreAdvice(stored, { id, clusterName }) || strayAdvice(options)}`;
   if (id !== names.id) {
     const message = `data directory ${directory} belongs to node ${names.id}, but this is ${id}; ${advice}`;

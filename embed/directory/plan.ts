@@ -1,5 +1,5 @@
 /** What a process starts if it gets the lock of a data directory. */
-import type { NodeOptions } from '../../server/index.js';
+import type { NodeOptions, StartOptions } from '../../server/index.js';
 import { nodeOptionTypes } from '../../server/settings/options.js';
 import type { StreamsOptions } from '../../streams/streams-options.js';
 
@@ -29,10 +29,11 @@ export interface Plan {
 const recentBytesDefault = 8 * 2 ** 20;
 
 /** The previous owner may have been a later release. Its unknown options are only passed on to the next owner. */
-export function nodeOptionsOf({ directory, options }: Omit<Plan, 'kind'>): NodeOptions {
+export function nodeOptionsOf({ directory, options }: Omit<Plan, 'kind'>): StartOptions {
   const known = Object.entries(options).filter(([name]) => name in nodeOptionTypes);
   return {
-    id: 'n1',
+    // With a secret, the node finds its ID.
+    ...(options.secret === undefined && { id: 'n1' }),
     clusterName: 'loglog',
     recentBytesMax: recentBytesDefault,
     ...Object.fromEntries(known),

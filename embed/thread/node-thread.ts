@@ -9,7 +9,7 @@ import type { FromNode, ToNode } from '../../proto/port.js';
 import type { RelayHandler, RelayHost } from '../../proto/relay.js';
 import type { PortRoutes } from '../../server/api/port-server.js';
 import { servePort } from '../../server/api/port-server.js';
-import type { NodeEvent, NodeOptions } from '../../server/index.js';
+import type { NodeEvent, StartOptions } from '../../server/index.js';
 import { isolated, isolatedLogger } from '../../server/node/application-callbacks.js';
 import { resolveOptions } from '../../server/settings/options.js';
 import type { NodeFacts, ThreadLink, ThreadMessage } from '../link/link.js';
@@ -27,7 +27,7 @@ export interface NodeThread extends NodeFacts {
 
 /** Leaves nothing open if it fails. */
 export async function startNodeThread(
-  given: NodeOptions,
+  given: StartOptions,
   onEvent: (event: NodeEvent) => void,
 ): Promise<NodeThread> {
   // Validate first, because an invalid option may be a value that cannot be sent to a thread.
@@ -35,7 +35,7 @@ export async function startNodeThread(
   const { logger = quiet, ...options } = given;
   const [ready, failed] = [deferred<NodeFacts>(), deferred<LogLogError>()];
   const emit = isolated('an event listener', onEvent);
-  const thread = new WorkerThread(options.id, { options }, isolatedLogger(logger));
+  const thread = new WorkerThread(options.id ?? 'node', { options }, isolatedLogger(logger));
   const channel = new PortChannel(thread.link);
   const relays = relayHandlers(thread.link);
   const relayed = servePort(thread.link, relays, quiet);

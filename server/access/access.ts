@@ -26,6 +26,8 @@ export interface AccessOptions {
   readonly file?: string | undefined;
   /** How the names begin that nodes of this cluster have in their certificates. */
   readonly nodeUris: string;
+  /** Set on a node with a secret. A certificate with this name has all permissions, like that of a node. */
+  readonly secretHolderUri?: string | undefined;
   /** Without a file, whoever has a certificate of the authority may do everything, and nobody else. */
   readonly asksForCertificate: boolean;
   /** Set if other threads serve the same clients. */
@@ -188,7 +190,8 @@ export class Access {
       throw new LogLogError('UNAUTHENTICATED', message);
     }
     const { commonName, uris } = names;
-    if (uris.some((uri) => uri.startsWith(this.#options.nodeUris))) {
+    const { nodeUris, secretHolderUri } = this.#options;
+    if (uris.some((uri) => uri.startsWith(nodeUris) || uri === secretHolderUri)) {
       const rules = everything(commonName);
       return () => rules;
     }

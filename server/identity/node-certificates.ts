@@ -7,12 +7,13 @@ import { X509Certificate } from 'node:crypto';
 import type { RequestListener, Server as HttpServer, ServerOptions } from 'node:http';
 import { Agent, createServer } from 'node:https';
 import type { Socket } from 'node:net';
-import type { PeerCertificate } from 'node:tls';
+import type { PeerCertificate, TLSSocket } from 'node:tls';
 import { namesOfPeer, nodeUri, urisIn } from '../../common/certificate-names.js';
 import type { Certificates } from '../../common/certificates.js';
 import { renewCertificates, serverOptions } from '../../common/certificates.js';
 import type { LiveFiles } from '../../common/live-files.js';
 import type { Logger } from '../../common/logger.js';
+import { explainOtherSecret } from '../../common/secret/secret-mismatch.js';
 import type { LogLogError } from '../../proto/errors.js';
 import type { NodeId } from '../raft/types.js';
 import { invalid } from '../settings/host-port.js';
@@ -21,9 +22,17 @@ export class NodeCertificates {
   readonly #files: LiveFiles<Certificates>;
   readonly #clusterName: string;
   readonly #logger: Logger;
+  /** The fingerprints of this node's secrets. */
+  readonly #fingerprints: readonly string[] | undefined;
   #lastRejection = '';
 
-  constructor(files: LiveFiles<Certificates>, clusterName: string, logger: Logger) {
+  constructor(
+    files: LiveFiles<Certificates>,
+    clusterName: string,
+    logger: Logger,
+    fingerprints?: readonly string[],
+  ) {
+    this.#fingerprints = fingerprints;
     this.#files = files;
     this.#clusterName = clusterName;
     this.#logger = logger;
@@ -51,11 +60,18 @@ export class NodeCertificates {
   /** For one connection to another node. */
   agent(): Agent {
     this.#files.refresh();
-    return new Agent({
+    const agent = new Agent({
       ...this.#files.content,
       checkServerIdentity: (_host: string, { subjectaltname = '' }: PeerCertificate) =>
         this.#nodesIn(urisIn(subjectaltname)).length > 0 ? undefined : new Error(this.#unnamed),
     });
+    const connect = agent.createConnection.bind(agent);
+    agent.createConnection = (...call) => {
+      const socket = connect(...call) as TLSSocket;
+      explainOtherSecret(socket, this.#fingerprints);
+      return socket;
+    };
+    return agent;
   }
 
   /** Only nodes of this cluster get further than the handshake. */

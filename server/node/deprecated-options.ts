@@ -7,8 +7,9 @@ import { systemDisk } from '../disk/system-disk.js';
 import { askPeers } from '../identity/discovery.js';
 import { invalid } from '../settings/host-port.js';
 import { loadIdentity } from '../identity/identity.js';
-import type { NodeOptions } from '../settings/options.js';
+import type { NodeOptions, StartOptions } from '../settings/options.js';
 import { resolveOptions } from '../settings/options.js';
+import { withDefaultPorts } from '../settings/secret-options.js';
 
 export interface DeprecatedNodeOptions extends Omit<NodeOptions, 'clusterName'> {
   /** Omitting this is deprecated. The name is then read from the data directory or a running peer. */
@@ -21,13 +22,17 @@ export interface DeprecatedNodeOptions extends Omit<NodeOptions, 'clusterName'> 
   readonly ownProcess?: boolean;
 }
 
-/** Warns about each deprecated form. Validation is left to `resolveOptions`. */
-export async function currentOptions(given: DeprecatedNodeOptions): Promise<NodeOptions> {
+/** With a secret, the ID and the cluster name may be omitted. */
+export type GivenNodeOptions = Omit<DeprecatedNodeOptions, 'id'> & Pick<StartOptions, 'id'>;
+
+/** Warns about each deprecated form, and adds the defaults of a secret. Validation is left to `resolveOptions`. */
+export async function currentOptions(given: GivenNodeOptions): Promise<StartOptions> {
   if (typeof given !== 'object' || given === null) return given;
-  const { newCluster, createIfEmpty, ownProcess, ...options } = given;
+  const { newCluster, createIfEmpty, ownProcess, ...options } = withDefaultPorts(given);
   const names = new Set(
     [options.clusterName, newCluster, createIfEmpty].filter((name) => name !== undefined),
   );
+  if (names.size === 0 && options.secret !== undefined) names.add('loglog');
   if (names.size > 1) {
     throw invalid(
       `conflicting cluster names ${[...names].join(' and ')}; set only clusterName (--cluster-name)`,
@@ -50,7 +55,7 @@ export async function currentOptions(given: DeprecatedNodeOptions): Promise<Node
   return { ...(ownProcess === true && { thread: false }), ...options, clusterName };
 }
 
-async function existingClusterName(options: Omit<NodeOptions, 'clusterName'>): Promise<string> {
+async function existingClusterName(options: Omit<StartOptions, 'clusterName'>): Promise<string> {
   const { id, directory, peers } = resolveOptions({ ...options, clusterName: 'unknown' });
   const identity = await loadIdentity(systemDisk, directory);
   if (identity !== undefined) return identity.clusterName;

@@ -13,7 +13,8 @@ import type { StreamRequest } from '../access/stream-access.js';
 import { authorizeWith } from '../access/stream-access.js';
 import { StreamQuotas } from '../access/stream-quotas.js';
 import { parseHostPort } from '../settings/host-port.js';
-import type { SecurityOptions } from '../settings/security-options.js';
+import type { StartOptions } from '../settings/options.js';
+import { nodeSecretOf } from '../settings/secret-options.js';
 import { checkSecurity } from '../settings/security-options.js';
 import { openSecurity } from './security.js';
 
@@ -30,6 +31,9 @@ export interface StreamsSecurity {
   createServer(onRequest: RequestListener): Server;
 }
 
+/** The addresses are the names in a certificate that is derived from a secret. */
+export type StreamsSecurityOptions = Omit<StartOptions, 'directory' | 'logger'>;
+
 interface Accounting {
   /** Threads that serve the same address pass the same memory. */
   readonly usageMemory?: SharedArrayBuffer;
@@ -39,7 +43,7 @@ interface Accounting {
 /** Throws CONFIG_INVALID if unauthenticated clients could reach `address`. */
 export async function openStreamsSecurity(
   address: string,
-  options: SecurityOptions & { readonly clusterName: string },
+  options: StreamsSecurityOptions,
   logger: Logger,
   origins: readonly string[] = ['*'],
   { usageMemory, onDenied }: Accounting = {},
@@ -47,7 +51,7 @@ export async function openStreamsSecurity(
   checkSecurity(options, [parseHostPort('--streams', address)], false);
   const sharedUsage = usageMemory && new SharedUsage(usageMemory, systemClock);
   const { access, certificates } = await openSecurity(
-    { ...options, logger },
+    { ...options, secret: nodeSecretOf(options), logger },
     { sharedUsage, onDenied },
   );
   // A thread without new connections would miss a renewal, and fall back to older files than the others.
@@ -55,8 +59,8 @@ export async function openStreamsSecurity(
     setInterval(() => certificates.refresh(), refreshMs).unref();
   const quotas = new StreamQuotas();
   const authorize = authorizeWith(access, (asked, allowed) => quotas.admit(asked, allowed));
-  const { tls, access: file, insecure = false } = options;
-  const asksNobody = tls?.ca === undefined && file === undefined && !insecure;
+  const { access: file, insecure = false } = options;
+  const asksNobody = certificates?.content.ca === undefined && file === undefined && !insecure;
   return {
     origins,
     authorize: (asked) => {

@@ -219,7 +219,8 @@ export class PeerAcceptor {
     if (isForeign && doubt === undefined) onForeignCaller?.(hello);
     const problem = mismatch(hello, this.#options) ?? doubt;
     if (problem !== undefined) return problem;
-    if (hello.nodeId === nodeId) return `node ${nodeId} dialled itself; check --peers`;
+    if (hello.nodeId === nodeId)
+      return `node ${nodeId} dialled itself; check --peers, and the order of its hosts`;
     return hello;
   }
 

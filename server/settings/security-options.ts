@@ -12,6 +12,11 @@ export interface SecurityOptions {
    * certificate that it has signed, unless `access` lets them in otherwise; nodes always need one.
    */
   readonly tls?: TlsPaths;
+  /**
+   * The output of `loglog secret`, the same on every node and client. It enables mutual TLS without certificate files.
+   * The node then listens on all interfaces, and finds its `id` in `peers`. During a rotation, pass `'NEW,OLD'`.
+   */
+  readonly secret?: string | undefined;
   /** Path of the access control file. Without it, every connected client has all permissions. */
   readonly access?: string;
   /** Allows listening on a non-loopback address without TLS or authentication. */
@@ -20,6 +25,7 @@ export interface SecurityOptions {
 
 export const securityOptionTypes: OptionTypes<SecurityOptions> = {
   tls: optionTypes.object,
+  secret: optionTypes.text,
   access: optionTypes.text,
   insecure: optionTypes.flag,
 };
@@ -35,10 +41,15 @@ const tlsTypes: OptionTypes<TlsPaths> = {
  * node will listen on. Throws CONFIG_INVALID.
  */
 export function checkSecurity(
-  { tls, access, insecure = false }: SecurityOptions,
+  { tls, secret, access, insecure = false }: SecurityOptions,
   addresses: readonly (HostPort | undefined)[],
   hasPeers: boolean,
 ): boolean {
+  if (secret !== undefined) {
+    const hasOwn = (tls?.cert ?? tls?.key) !== undefined;
+    checkOptions('tls', tls ?? {}, tlsTypes, hasOwn ? ['cert', 'key'] : [], 'CONFIG_INVALID');
+    return false;
+  }
   if (tls !== undefined) {
     checkOptions('tls', tls, tlsTypes, ['cert', 'key'], 'CONFIG_INVALID');
     if (tls.ca === undefined && hasPeers) {
@@ -53,7 +64,7 @@ export function checkSecurity(
   if (insecure) return true;
   const lack = tls === undefined ? 'it has no TLS' : 'it does not authenticate clients';
   throw invalid(
-    `other machines can reach this node at ${at.host}:${at.port}, and ${lack}; create certificates with ` +
-      "'loglog certs' and set tls (--tls-cert, --tls-key, --tls-ca), or set insecure (--insecure) on a trusted network",
+    `other machines can reach this node at ${at.host}:${at.port}, and ${lack}; set LOGLOG_SECRET to the output of ` +
+      "'loglog secret', create certificates with 'loglog certs' and set tls (--tls-cert, --tls-key, --tls-ca), or set insecure (--insecure) on a trusted network",
   );
 }

@@ -5,8 +5,8 @@ import { mkdir, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { connect as connectSocket } from 'node:tls';
 import type { Test } from 'tap';
-import type { CertifiedKey } from '../../cli/commands/certs/certificate-authority.js';
-import { CertificateAuthority } from '../../cli/commands/certs/certificate-authority.js';
+import type { CertifiedKey } from '../../common/certificate-authority.js';
+import { CertificateAuthority } from '../../common/certificate-authority.js';
 import { temporaryDirectory } from './temporary.js';
 
 export type CertificateFiles = Readonly<Record<'cert' | 'key' | 'ca', string>>;

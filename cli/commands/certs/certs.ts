@@ -6,12 +6,14 @@ import { join } from 'node:path';
 import { splitList } from '../../../common/parse/address.js';
 import { LogLogError } from '../../../proto/errors.js';
 import { checkName } from '../../../server/index.js';
-import type { CertificateAuthority, CertifiedKey } from './certificate-authority.js';
+import type { CertificateAuthority, CertifiedKey } from '../../../common/certificate-authority.js';
+import { secretIn } from '../../../common/secret/secret.js';
 import { examples, parseLimit } from '../../shared/command-options.js';
 import { printLines } from '../../shared/output.js';
 import { parsePath } from '../../../common/paths.js';
 
 const authorityName = 'ca';
+const secretAuthorityName = 'secret-ca';
 const daysDefault = 1825;
 
 interface CertsOptions {
@@ -24,7 +26,8 @@ export function certsCommand(): Command {
     .summary('create a CA and issue TLS certificates')
     .description(
       'Create a certificate authority (CA) and issue node and client certificates. Do not store ' +
-        'ca-key.pem on the nodes: it can issue certificates with full access to the cluster.',
+        'ca-key.pem on the nodes: it can issue certificates with full access to the cluster. ' +
+        "With LOGLOG_SECRET, 'certs client' uses the CA of the secret, and also writes secret-ca.pem.",
     )
     .addHelpText(
       'after',
@@ -59,12 +62,27 @@ export function certsCommand(): Command {
       .argument('<name>', 'client name in the access control file')
       .action(async (name: string, options: CertsOptions) => {
         checkKeepsOtherKeys(options, name);
+        const secret = secretIn(process.env);
+        if (secret !== undefined) return exportClient(secret, name, options);
         const authority = await openAuthority(options);
         await save(options, name, await authority.certifyClient(name, options.days));
       }),
   ];
   for (const each of parts) command.addCommand(each);
   return command;
+}
+
+/** For programs that cannot derive certificates from the secret, or must not have it. */
+async function exportClient(secret: string, name: string, options: CertsOptions): Promise<void> {
+  const { directory, days } = options;
+  const { certificate: caPath } = pathsOf(directory, secretAuthorityName);
+  if (name.toLowerCase() === secretAuthorityName) throw overwriteError(name, caPath);
+  const { certificatesOf } = await import('../../../common/secret/secret-certificates.js');
+  const { cert: certificate, key, ca } = await certificatesOf(secret, { commonName: name, days });
+  await mkdir(directory, { recursive: true });
+  await save(options, name, { certificate, key });
+  await replaceFile(caPath, ca, 0o644);
+  await printLines(caPath);
 }
 
 function part(name: string, summary: string, example: string): Command {
@@ -82,7 +100,7 @@ function part(name: string, summary: string, example: string): Command {
 
 /** Loaded on demand: the X.509 library would add a third to the start-up time of help and shell completion. */
 async function loadAuthority(): Promise<typeof CertificateAuthority> {
-  return (await import('./certificate-authority.js')).CertificateAuthority;
+  return (await import('../../../common/certificate-authority.js')).CertificateAuthority;
 }
 
 async function openAuthority({ directory }: CertsOptions): Promise<CertificateAuthority> {
@@ -136,10 +154,12 @@ function checkKeepsOtherKeys({ directory }: CertsOptions, name: string): void {
   const holdsKey =
     existsSync(certificate) && readFileSync(certificate, 'utf8').includes('PRIVATE KEY');
   if (name.toLowerCase() !== authorityName && !(holdsKey && /-key$/i.test(name))) return;
-  throw new LogLogError(
-    'CONFIG_INVALID',
-    `the name '${name}' would overwrite ${certificate}; choose another name`,
-  );
+  throw overwriteError(name, certificate);
+}
+
+function overwriteError(name: string, path: string): LogLogError {
+  const message = `the name '${name}' would overwrite ${path}; choose another name`;
+  return new LogLogError('CONFIG_INVALID', message);
 }
 
 function pathsOf(directory: string, name: string): CertifiedKey {

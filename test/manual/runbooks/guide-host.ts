@@ -1,4 +1,4 @@
-/** A host that is set up and operated with the commands of docs/guide/three-hosts.md. */
+/** A host that is set up and operated with the commands of docs/guide/three-hosts.md, but with certificate files. */
 import { cp, mkdtemp, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Test } from 'tap';
@@ -9,7 +9,7 @@ import { codeIn, ManualShell } from './manual.js';
 
 const page = readText('docs/guide/three-hosts.md');
 const [certificates = '', variables = '', start = '', preflight = '', status = ''] = codeIn(
-  'three-hosts.md: Grow',
+  'security.md: Three hosts with certificates',
   5,
 );
 

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { CertificateAuthority } from '../../../cli/commands/certs/certificate-authority.js';
+import { CertificateAuthority } from '../../../common/certificate-authority.js';
 import { advertisedAddress } from '../../../server/node/advertised-address.js';
 
 t.test(

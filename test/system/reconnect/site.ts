@@ -5,7 +5,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { Host, Network } from '../../../bench/links/network.js';
-import { CertificateAuthority } from '../../../cli/commands/certs/certificate-authority.js';
+import { CertificateAuthority } from '../../../common/certificate-authority.js';
 import { Subprocess } from '../../../cli/serve/subprocess.js';
 import { lastLinesOf } from '../../support/processes.js';
 import type { Commands, HostPlan } from './host-main.js';

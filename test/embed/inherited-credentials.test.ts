@@ -1,0 +1,60 @@
+/** Which processes of a data directory inherit PEM text or a secret from its owner. */
+import { randomBytes } from 'node:crypto';
+import t from 'tap';
+import { systemClock } from '../../common/system.js';
+import { LinkServer } from '../../embed/directory/link-server.js';
+import type { LocalServices } from '../../embed/directory/local-services.js';
+import type { SharedOptions } from '../../embed/directory/plan.js';
+import { nodeOptionsOf } from '../../embed/directory/plan.js';
+import { KnownOptions } from '../../embed/directory/shared-options.js';
+import type { LinkToProcess, OwnerControl, ToOwner } from '../../embed/link/link.js';
+import { linkVersion } from '../../embed/link/link.js';
+import { resolveOptions } from '../../server/settings/options.js';
+
+const tls = { cert: '/etc/n1.pem', key: '-----BEGIN PRIVATE KEY-----\nsecret\n' };
+
+async function inherited(
+  hello: { readonly acceptsPem?: true },
+  options: SharedOptions = { tls },
+): Promise<SharedOptions | undefined> {
+  const server = new LinkServer(systemClock, { pid: 1, release: '0.12.0' });
+  server.serve({ options, serve: () => ({}) } as unknown as LocalServices);
+  const sent: OwnerControl[] = [];
+  const link = {
+    send: (message: OwnerControl) => sent.push(message),
+    listen: (receive: (message: ToOwner) => void) =>
+      receive({ call: 0, type: 'hello', version: linkVersion, ...hello }),
+    close() {},
+  };
+  server.accept(link as unknown as LinkToProcess);
+  await server.close();
+  return sent.find((message) => message.type === 'ready')?.options;
+}
+
+t.test('a release that would print PEM text as a path does not get it', async (t) => {
+  t.same((await inherited({}))?.tls, { ...tls, key: '(PEM text needs LogLog 0.12.0 or later)' });
+  t.same(await inherited({ acceptsPem: true }), { tls });
+});
+
+t.test('no other process gets the secret, or can start the node without it', async (t) => {
+  const secret = randomBytes(32).toString('hex');
+  const options = { peers: { n1: '127.0.0.1:7601' }, secret };
+  const [earlier, current = {}] = [
+    await inherited({}, options),
+    await inherited({ acceptsPem: true }, options),
+  ];
+  t.notMatch(JSON.stringify([earlier, current]), secret);
+  t.match(earlier?.tls?.cert, /needs LogLog 0.12.0/);
+  t.throws(() => resolveOptions(nodeOptionsOf({ directory: '.', options: current })), {
+    code: 'CONFIG_INVALID',
+  });
+  const takeover = (own: SharedOptions): string | undefined => {
+    const known = new KnownOptions(own);
+    known.noteOwner(current);
+    return known.secretProblem('data')?.message ?? known.forTakeover.secret;
+  };
+  const next = randomBytes(32).toString('hex');
+  t.match(takeover({}), /cannot run it/);
+  t.match(takeover({ secret: next }), /the secrets differ/);
+  t.equal(takeover({ secret: `${next},${secret}` }), `${next},${secret}`);
+});
