@@ -10,45 +10,59 @@ import { exitCodeOf, exitCodes, reportError, warn } from './shared/output.js';
 import { tuneV8 } from './shared/v8.js';
 import { clientSettings, unknownVariables, unsetBlankVariables } from './shared/variables.js';
 
-/** Loaded on demand: without the server, a client command starts in half the time. */
-const commands = new Map<string, () => Promise<Command>>([
-  ['dev', async () => (await import('./serve/dev.js')).devCommand()],
-  ['serve', async () => (await import('./serve/serve.js')).serveCommand()],
-  ['append', async () => (await import('./commands/append.js')).appendCommand()],
-  ['tail', async () => (await import('./commands/tail.js')).tailCommand()],
-  ['cat', async () => (await import('./commands/cat.js')).catCommand()],
-  ['end', async () => (await import('./commands/end.js')).endCommand()],
-  ['status', async () => (await import('./commands/status/status.js')).statusCommand()],
-  ['health', async () => (await import('./commands/health.js')).healthCommand()],
-  ['console', async () => (await import('./commands/console.js')).consoleCommand()],
-  ['logs', async () => (await import('./commands/logs/logs.js')).logsCommand()],
-  ['members', async () => (await import('./commands/members.js')).membersCommand()],
-  ['transfer', async () => (await import('./commands/transfer.js')).transferCommand()],
-  ['trim', async () => (await import('./commands/trim.js')).trimCommand()],
-  ['reclaim', async () => (await import('./commands/reclaim.js')).reclaimCommand()],
-  ['cursors', async () => (await import('./commands/cursors.js')).cursorsCommand()],
-  ['upgrade', async () => (await import('./commands/upgrade.js')).upgradeCommand()],
-  ['streams', async () => (await import('./commands/streams/streams.js')).streamsCommand()],
-  ['groups', async () => (await import('./commands/groups/groups.js')).groupsCommand()],
-  ['keys', async () => (await import('./commands/records/keys.js')).keysCommand()],
-  ['jobs', async () => (await import('./commands/records/jobs.js')).jobsCommand()],
-  ['locks', async () => (await import('./commands/records/locks.js')).locksCommand()],
-  ['verify', async () => (await import('./commands/verify.js')).verifyCommand()],
-  ['backup', async () => (await import('./commands/backup.js')).backupCommand()],
-  ['restore', async () => (await import('./commands/restore.js')).restoreCommand()],
-  ['migrate', async () => (await import('./commands/migrate.js')).migrateCommand()],
-  ['survey', async () => (await import('./commands/survey.js')).surveyCommand()],
-  ['recover', async () => (await import('./commands/recover.js')).recoverCommand()],
-  ['salvage', async () => (await import('./commands/salvage.js')).salvageCommand()],
-  ['secret', async () => (await import('./commands/secret.js')).secretCommand()],
-  ['certs', async () => (await import('./commands/certs/certs.js')).certsCommand()],
-  ['token', async () => (await import('./commands/token.js')).tokenCommand()],
-  ['bench', async () => (await import('./commands/bench/bench.js')).benchCommand()],
-  [
-    'completion',
-    async () => (await import('./commands/completion.js')).completionCommand(createProgram),
+type Loader = readonly [name: string, load: () => Promise<Command>];
+
+/** The commands by their heading in the help. They are loaded on demand: without the server, a client command starts in half the time. */
+const groups: Readonly<Record<string, readonly Loader[]>> = {
+  'The log:': [
+    ['append', async () => (await import('./commands/append.js')).appendCommand()],
+    ['tail', async () => (await import('./commands/tail.js')).tailCommand()],
+    ['cat', async () => (await import('./commands/cat.js')).catCommand()],
+    ['end', async () => (await import('./commands/end.js')).endCommand()],
+    ['cursors', async () => (await import('./commands/cursors.js')).cursorsCommand()],
+    ['logs', async () => (await import('./commands/logs/logs.js')).logsCommand()],
+    ['trim', async () => (await import('./commands/trim.js')).trimCommand()],
   ],
-]);
+  'Streams, keys and jobs:': [
+    ['streams', async () => (await import('./commands/streams/streams.js')).streamsCommand()],
+    ['groups', async () => (await import('./commands/groups/groups.js')).groupsCommand()],
+    ['keys', async () => (await import('./commands/records/keys.js')).keysCommand()],
+    ['jobs', async () => (await import('./commands/records/jobs.js')).jobsCommand()],
+    ['locks', async () => (await import('./commands/records/locks.js')).locksCommand()],
+  ],
+  'Running nodes:': [
+    ['dev', async () => (await import('./serve/dev.js')).devCommand()],
+    ['serve', async () => (await import('./serve/serve.js')).serveCommand()],
+    ['secret', async () => (await import('./commands/secret.js')).secretCommand()],
+    ['certs', async () => (await import('./commands/certs/certs.js')).certsCommand()],
+    ['token', async () => (await import('./commands/token.js')).tokenCommand()],
+  ],
+  'Operating a cluster:': [
+    ['status', async () => (await import('./commands/status/status.js')).statusCommand()],
+    ['health', async () => (await import('./commands/health.js')).healthCommand()],
+    ['console', async () => (await import('./commands/console.js')).consoleCommand()],
+    ['members', async () => (await import('./commands/members.js')).membersCommand()],
+    ['transfer', async () => (await import('./commands/transfer.js')).transferCommand()],
+    ['upgrade', async () => (await import('./commands/upgrade.js')).upgradeCommand()],
+    ['reclaim', async () => (await import('./commands/reclaim.js')).reclaimCommand()],
+  ],
+  'Backup and recovery:': [
+    ['backup', async () => (await import('./commands/backup.js')).backupCommand()],
+    ['restore', async () => (await import('./commands/restore.js')).restoreCommand()],
+    ['verify', async () => (await import('./commands/verify.js')).verifyCommand()],
+    ['survey', async () => (await import('./commands/survey.js')).surveyCommand()],
+    ['recover', async () => (await import('./commands/recover.js')).recoverCommand()],
+    ['salvage', async () => (await import('./commands/salvage.js')).salvageCommand()],
+    ['migrate', async () => (await import('./commands/migrate.js')).migrateCommand()],
+  ],
+  'Other commands:': [
+    ['bench', async () => (await import('./commands/bench/bench.js')).benchCommand()],
+    [
+      'completion',
+      async () => (await import('./commands/completion.js')).completionCommand(createProgram),
+    ],
+  ],
+};
 
 const exitHelp = `
 Exit status:
@@ -61,6 +75,7 @@ async function createProgram([name = '']: readonly string[] = []): Promise<Comma
     .description('A replicated, strongly ordered, append-only log of bytes.')
     .version(packageVersion, '-V, --version', 'show the version')
     .helpOption('-h, --help', 'show this help')
+    .commandsGroup('Other commands:')
     .helpCommand('help [command]', 'show help for a command')
     .hook('preAction', (_program, command) => warnOfMisspelledVariables(command))
     .exitOverride()
@@ -68,14 +83,17 @@ async function createProgram([name = '']: readonly string[] = []): Promise<Comma
     .configureOutput({ outputError: () => undefined })
     .addHelpText(
       'after',
-      examples('loglog status', 'loglog jobs queues', 'loglog console', 'loglog dev'),
+      examples('loglog dev', 'loglog append hello', 'loglog tail --follow', 'loglog status'),
     )
     .addHelpText('after', exitHelp);
   if (name === '--version' || name === '-V') return program;
   // Without the name of a command, the user is shown all of them.
-  const named = commands.get(name);
-  for (const load of named === undefined ? commands.values() : [named]) {
-    const command = (await load()).copyInheritedSettings(program);
+  const all = Object.entries(groups).flatMap(([heading, loaders]) =>
+    loaders.map(([own, load]) => ({ heading, own, load })),
+  );
+  const named = all.filter(({ own }) => own === name);
+  for (const { heading, load } of named.length > 0 ? named : all) {
+    const command = (await load()).helpGroup(heading).copyInheritedSettings(program);
     addDataOption(command);
     addIdentityOptions(command);
     for (const part of command.commands) part.copyInheritedSettings(program);

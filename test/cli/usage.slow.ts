@@ -38,6 +38,8 @@ t.test('help lists the commands and has examples', async (t) => {
   const help = (await shell.output(['--help'])).toString();
   const names = 'dev serve append tail cat end status transfer verify bench'.split(' ');
   for (const name of names) t.match(help, new RegExp(`^  ${name} `, 'm'));
+  t.match(help, /^The log:\n {2}append [^]*^Running nodes:$/m, 'grouped, with the log first');
+  t.notMatch(help, /^Commands:$/m);
   const ofAppend = (await shell.output(['append', '--help'])).toString();
   t.match(ofAppend, /^Examples:\n {2}loglog append --log notes hello$/m);
   t.match(await shell.lines('--version'), [/^\d+\.\d+\.\d+/]);
