@@ -9,6 +9,7 @@ export interface GroupLag {
   readonly parked: number;
   /** Pending or leased streams whose next append has failed before. */
   readonly retrying: number;
+  /** Appends that were skipped at the attempt limit, and not yet retried or discarded. */
   readonly deadLetters: number;
   /** Unacknowledged data, including that of parked streams. */
   readonly pendingBytes: number;

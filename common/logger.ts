@@ -1,8 +1,12 @@
 /** Where a node logs to. A pino logger fits; `quiet`, the default, discards everything. */
 export interface Logger {
+  /** Logs details for diagnosis. */
   debug(fields: object, message: string): void;
+  /** Logs a normal event, such as a change of the leader. */
   info(fields: object, message: string): void;
+  /** Logs a problem that LogLog survives. */
   warn(fields: object, message: string): void;
+  /** Logs a failure, such as one that stops a node. */
   error(fields: object, message: string): void;
 }
 

@@ -50,11 +50,16 @@ const noBytes: Buffer = Buffer.alloc(0);
 
 /** One entry as a reader sees it. */
 export interface Entry {
+  /** The entry's position in the log, in bytes. It never changes, and identifies the entry. */
   readonly offset: number;
-  /** Where the next entry may begin: reading from here continues after this one. */
+  /** The offset after the entry. Pass it as `from` to resume with the next entry. */
   readonly end: number;
+  /** When the leader appended the entry's batch. Times never decrease along the log. */
   readonly time: Date;
-  /** More than 128 bytes are a view of a page, which has up to a mebibyte: copy them to keep them for long. */
+  /**
+   * The entry's bytes. Above 128 bytes, this is a view that keeps its whole page in memory. Use `Buffer.from(data)` to
+   * retain it.
+   */
   readonly data: Buffer;
 }
 

@@ -215,8 +215,9 @@ export const errorCodes = {
 export type ErrorCode = keyof typeof errorCodes;
 
 export interface LeaderHint {
+  /** The leader's node ID. */
   readonly id: string;
-  /** Where it serves clients, if that is known. */
+  /** The leader's client address, if it is known. */
   readonly address?: string;
 }
 
@@ -260,12 +261,19 @@ export class LogLogError extends Error {
   }
 
   override readonly name = 'LogLogError';
+  /** The stable code to test for. The message may change between releases. */
   readonly code: ErrorCode;
+  /** Whether repeating the call is `safe`, `may-duplicate` its effect, or would fail again (`no`). */
   readonly retry: Retry;
+  /** `none` if the call had no effect and never will, or `unknown` if it may have one. */
   readonly outcome: Outcome;
+  /** The current leader, if it is known. */
   declare readonly leader?: LeaderHint;
+  /** For OFFSET_TRIMMED, the offset at which the log now begins. */
   declare readonly firstOffset?: number;
+  /** The offset that the code refers to, such as the end of the log for CONDITION_FAILED. */
   declare readonly end?: number;
+  /** The limit that was exceeded, such as the size in bytes for ENTRY_TOO_LARGE. */
   declare readonly limit?: number;
 
   constructor(code: ErrorCode, message: string, extras: ErrorExtras = {}) {

@@ -7,6 +7,7 @@ import { createTypes, endsOnSignal, invalid, startsAt } from './api/call-argumen
 import type { Streams } from './streams.js';
 
 export interface ResumableOptions {
+  /** The `streams` of `open`, in which the replies are stored. */
   readonly streams: Streams;
   /** Keeps the process alive until a reply is stored, such as `after` of Next.js. A long-running server needs none. */
   readonly waitUntil?: ((promise: Promise<unknown>) => void) | null | undefined;
@@ -39,6 +40,10 @@ export interface ResumableStreamContext {
     makeStream: MakeStream,
     skipCharacters?: number,
   ): Promise<ReadableStream<string> | null>;
+  /**
+   * Resolves to true while the reply is being produced, `DONE` if it is complete or has failed, and null if it does not
+   * exist.
+   */
   hasExistingStream(streamId: string): Promise<null | true | 'DONE'>;
 }
 

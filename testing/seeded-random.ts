@@ -23,6 +23,7 @@ export function seededRandom(seed: number): RandomSource {
 export interface Dice {
   /** An integer from 0 on, and less than `limit`. */
   readonly below: (limit: number) => number;
+  /** Returns a random item. */
   readonly pick: <Item>(items: readonly Item[]) => Item;
 }
 

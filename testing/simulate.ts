@@ -32,11 +32,13 @@ export interface SimulateOptions<Result> {
 }
 
 export interface Simulated {
-  /** The total over all runs. */
+  /** The number of commands in all runs. */
   readonly commands: number;
+  /** The number of crashes that were injected. */
   readonly crashes: number;
   /** Failed operations, corrupt bytes and replaced disks. */
   readonly diskFaults: number;
+  /** The simulated time of all runs, in milliseconds. */
   readonly simulatedMs: number;
 }
 

@@ -15,6 +15,7 @@ import { internal } from '../internal.js';
 import { stallMsMax } from '../timing.js';
 
 export class Cursor {
+  /** The name that was passed to `client.cursor`. */
   readonly name: string;
   readonly #cluster: ClusterView;
   readonly #within: Within;

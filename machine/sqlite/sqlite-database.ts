@@ -4,15 +4,22 @@ import { StoreFailure } from '../failures.js';
 
 /** What both libraries have in common, and `apply` gets. */
 export interface SqliteDatabase {
+  /** Executes one or more statements without parameters. */
   exec(sql: string): unknown;
+  /** Compiles a statement. */
   prepare(sql: string): SqliteStatement;
+  /** Closes the database. The machine calls this when it is closed. */
   close(): void;
 }
 
 export interface SqliteStatement {
+  /** Executes the statement with these parameters. */
   run(...values: unknown[]): unknown;
+  /** Returns the first row, or undefined if there is none. */
   get(...values: unknown[]): unknown;
+  /** Returns all rows. */
   all(...values: unknown[]): unknown[];
+  /** Returns the rows one at a time. */
   iterate(...values: unknown[]): Iterable<unknown>;
 }
 

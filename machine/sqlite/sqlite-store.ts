@@ -84,7 +84,9 @@ export function sqliteStore(path: string): (owner: string) => Promise<SqliteStor
 }
 
 export class SqliteStore implements StateStore<SqliteDatabase> {
+  /** The offset before which all commands are applied. */
   applied: number;
+  /** The machine's own data, such as its version, which is saved atomically with `applied`. */
   metadata: StateMetadata;
   /** Absent for an in-memory database, which has no second connection. */
   readonly digest?: () => Generator<void, string>;
@@ -161,6 +163,7 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
     if (this.#hasFileOpen && this.#damage === undefined && this.applied > 0) removeLeftovers(path);
   }
 
+  /** The approximate size of a snapshot, in bytes. */
   get bytes(): number {
     try {
       this.#sizeQueries ??= ['page_count', 'freelist_count', 'page_size'].map((name) =>
@@ -176,15 +179,18 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
     return this.#bytes;
   }
 
+  /** Registers a listener for damage that the store finds in its files. */
   onDamage(listener: (reason: LogLogError) => void): void {
     this.#onDamage = listener;
     if (this.#damage !== undefined) listener(this.#damage);
   }
 
+  /** The database that `apply` reads and changes. */
   get state(): SqliteDatabase {
     return this.#database;
   }
 
+  /** Runs `change` atomically. If it throws, the state is unchanged. */
   transact<Result>(change: () => Result): Result {
     this.#begin();
     try {
@@ -197,6 +203,7 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
     }
   }
 
+  /** Records that every command before the offset is applied. */
   advance(offset: number, metadata = this.metadata): undefined {
     if (this.#isInTransaction) this.#commit(offset, metadata);
     else this.#checkIntact();
@@ -205,6 +212,7 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
     return undefined;
   }
 
+  /** Returns a snapshot of the current state, in pieces that `restore` can read. */
   copy(): Generator<Buffer, void> {
     this.#checkIntact();
     // The original is checked, because VACUUM can turn a damaged table into a valid one with other rows.
@@ -297,12 +305,14 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
     }
   }
 
+  /** Resolves when everything that was applied is on disk. */
   async flush(): Promise<void> {
     if (this.#damage !== undefined) return;
     if (this.#saved?.applied === this.applied && this.#saved.metadata === this.metadata) return;
     this.#saveHead();
   }
 
+  /** Closes the database, and releases its lock. */
   async close(): Promise<void> {
     try {
       await this.#closeFiles();

@@ -7,8 +7,9 @@ import type { KeyRange, Value } from './store-values.js';
 export interface Entries extends KeyRange {
   /** Only keys with this prefix. */
   readonly prefix?: string | undefined;
-  /** From the last key to the first. */
+  /** Iterates from the last key to the first. */
   readonly reverse?: boolean | undefined;
+  /** The maximum number of entries; unlimited by default. */
   readonly limit?: number | undefined;
 }
 
@@ -16,10 +17,13 @@ export interface Entries extends KeyRange {
 export interface KeyValues {
   /** Undefined if there is no such key. A JSON value has the type that it was set with. */
   get<Kind extends Value = Value>(key: string): Kind | undefined;
+  /** Returns whether the key exists. */
   has(key: string): boolean;
   /** The number of keys. */
   readonly size: number;
+  /** Stores bytes or a JSON value. Only `apply` and `migrate` may call it. */
   set(key: string, value: Value): void;
+  /** Deletes the key if it exists. Only `apply` and `migrate` may call it. */
   delete(key: string): void;
   /** Iterates in key order, as defined by JavaScript's `<`. The store may be changed during the iteration. */
   entries<Kind extends Value = Value>(range?: Entries): IterableIterator<[string, Kind]>;

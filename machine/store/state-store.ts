@@ -71,5 +71,6 @@ export interface StateStore<State> {
   restore(pieces: AsyncIterable<Buffer>, applied: number, metadata?: StateMetadata): Promise<void>;
   /** Resolves when everything that was applied is on the disk. Rejects if that has failed. */
   flush(): Promise<void>;
+  /** Releases the store's files. The machine calls this when it is closed. */
   close(): Promise<void>;
 }

@@ -10,6 +10,7 @@ import { decodeValue } from './key-arguments.js';
 import type { FoundKey } from './operations.js';
 
 export interface KeyEntry<Kind = Value> {
+  /** The full name of the key, including its prefix. */
   readonly key: string;
   /** Bytes are a Buffer. */
   readonly value: Kind;

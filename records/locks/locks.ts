@@ -13,7 +13,9 @@ import { LockRequest } from './lock-request.js';
 import { nameBytesMax } from '../core/limits.js';
 
 export interface Lock {
+  /** The name that was passed to `request`. */
   readonly name: string;
+  /** Always `exclusive`. It exists for compatibility with the Web Locks API. */
   readonly mode: 'exclusive';
   /** Greater than that of every earlier holder. A resource that remembers the highest one can reject a stale holder. */
   readonly fence: number;
@@ -81,11 +83,13 @@ export class Locks {
    * ```
    */
   request<Result>(name: string, callback: (lock: Lock) => Result): Promise<Awaited<Result>>;
+  /** Waits for the lock with options, such as `signal` or `leaseMs`, and holds it during `callback`. */
   request<Result>(
     name: string,
     options: (LockOptions & { readonly ifAvailable?: false | undefined }) | undefined,
     callback: (lock: Lock) => Result,
   ): Promise<Awaited<Result>>;
+  /** With `ifAvailable`, the call does not wait, and `callback` receives null if the lock is taken. */
   request<Result>(
     name: string,
     options: LockOptions | undefined,

@@ -69,26 +69,31 @@ export interface VerifyReport extends Coverage {
   readonly ok: boolean;
   /** Null if the identity cannot be read. */
   readonly clusterId: string | null;
-  /** Null for a backup, too. */
+  /** Null if the identity cannot be read, and for a backup. */
   readonly nodeId: string | null;
+  /** Null if the identity cannot be read. */
   readonly clusterName: string | null;
-  /** Changes when a lost majority is given up: nodes of different lineages never connect. */
+  /** The identity of the log's history, which a restore or recovery replaces. Null if it cannot be read. */
   readonly lineage: number | null;
+  /** The number of segment files. */
   readonly segments: number;
-  /** This and the next two counts cover only intact batches. */
+  /** The total size of the intact batches. */
   readonly bytes: number;
+  /** The number of intact batches. */
   readonly batches: number;
-  /** In data batches. */
+  /** The number of entries in the intact data batches. */
   readonly entries: number;
-  /** The end of the last intact batch, and the chain value there; empty without an identity. */
+  /** The end of the last intact batch. */
   readonly endOffset: number;
+  /** The value of the hash chain at `endOffset`; empty without an identity. */
   readonly chain: Chain;
   /** The term of the last intact batch; 0 if there is none. */
   readonly lastTerm: number;
-  /** What is before this was committed. More may be: the node writes it down only now and then. */
+  /** A lower bound for the commit offset, which the node saves only periodically. */
   readonly committedOffset: number;
+  /** The damage that was found. */
   readonly problems: readonly Problem[];
-  /** What the next start puts right by itself, and files that do not belong to the log. */
+  /** Conditions that the next start repairs automatically, and files that do not belong to the log. */
   readonly notes: readonly string[];
 }
 

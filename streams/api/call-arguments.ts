@@ -25,6 +25,7 @@ export type StreamContent = string | Uint8Array | object;
 export interface StreamLifetime {
   /** The stream expires when it has not been read or written for this long. */
   readonly ttlSeconds?: number | undefined;
+  /** The stream expires at this time, whether or not it is used. */
   readonly expiresAt?: Date | undefined;
 }
 
@@ -97,9 +98,11 @@ export interface StreamReadOptions {
 }
 
 export interface StreamListOptions {
+  /** Lists only the paths that begin with this text. */
   readonly prefix?: string | undefined;
   /** Starts after this path. */
   readonly after?: string | undefined;
+  /** The maximum number of streams; unlimited by default. */
   readonly limit?: number | undefined;
 }
 
@@ -129,6 +132,7 @@ export interface StreamChunk<Message = unknown> extends StreamPosition {
 }
 
 export interface StreamState<State = unknown> extends StreamPosition {
+  /** The result of the stream's reducer. */
   readonly state: State;
   /** The version of the reducer that computed it. */
   readonly version: number;
@@ -143,6 +147,7 @@ export interface StreamInfo extends ListedStream, StreamLifetime, StreamLimits {
   readonly error?: StreamError | undefined;
   /** The stream that this one was forked from. */
   readonly source?: string | undefined;
+  /** The saved positions of the stream's consumers, with their lag. */
   readonly consumers: readonly ConsumerInfo[];
 }
 
@@ -152,6 +157,7 @@ export interface StreamConsumer {
   position(): Promise<string | undefined>;
   /** Every call writes to the log. */
   save(offset: string): Promise<void>;
+  /** Deletes the saved position. */
   remove(): Promise<void>;
 }
 

@@ -10,13 +10,15 @@ import type { HttpMemory } from './http-memory.js';
 
 /** What `authorize` decides about. */
 export interface StreamAccess {
+  /** The operation that the request would perform. */
   readonly action: 'create' | 'append' | 'read' | 'delete' | 'list';
   /** Relative to the base, and percent-encoded as it was when the stream was created. For `list`, the prefix. */
   readonly path: string;
   /** The stream to fork from. */
   readonly source?: string | undefined;
+  /** The request's headers, with lower-case names. */
   readonly headers: Readonly<Record<string, string | string[] | undefined>>;
-  /** For whatever else matters, such as the certificate of the client. With `streams.fetch`, its socket is unconnected. */
+  /** The Node.js request, which also has the client's certificate. With `streams.fetch`, its socket is unconnected. */
   readonly request: IncomingMessage;
   /** The argument of `streams.fetch`, if the request came that way. */
   readonly fetchRequest?: Request;

@@ -13,10 +13,13 @@ import type { AtPath, Gateway } from './gateway.js';
 import { storedPath, storedPrefixes } from './stored-names.js';
 
 export interface ListedStream {
+  /** The path of the stream, percent-encoded. */
   readonly path: string;
+  /** The content type that the stream was created with. */
   readonly contentType: string;
   /** The offset at the tail. */
   readonly nextOffset: string;
+  /** True if the stream takes no further appends. */
   readonly closed: boolean;
 }
 

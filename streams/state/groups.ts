@@ -30,9 +30,11 @@ const noGroups: readonly Group[] = [];
 
 /** What all workers of a group must agree on. */
 export interface GroupSettings {
-  /** In canonical spelling. */
+  /** The path prefix of the group's streams, percent-encoded. */
   readonly prefix: string;
+  /** At the attempt limit, `park` stops the stream, and `skip` continues after saving a dead letter. */
   readonly onFailure: 'park' | 'skip';
+  /** Whether each stream is trimmed to what all of its groups have acknowledged. */
   readonly trim: boolean;
 }
 

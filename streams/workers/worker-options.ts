@@ -7,6 +7,7 @@ import { invalid, leaseType } from '../api/call-arguments.js';
 
 /** One append. */
 export interface Delivery<Message = unknown> extends StreamChunk<Message> {
+  /** The path of the stream that this append belongs to. */
   readonly path: string;
   /** Where the append starts. With the path it identifies the append, and it is the same in every attempt. */
   readonly offset: string;

@@ -70,6 +70,30 @@ t.test('public signatures name only exported types', async (t) => {
   );
 });
 
+/** Returns the members of a class or interface, and of its bases, that an editor would show without a comment. */
+function uncommentedIn(declared: Declared): string[] {
+  const [path = '', name] = declared.split('#');
+  const start = new RegExp(
+    `^(export )?(declare )?(interface|class) ${name}\\b([^{]*)\\{$[^]*?^\\}`,
+    'm',
+  );
+  const [body = '', , , , header = ''] = start.exec(readText(path)) ?? [];
+  const members = body.matchAll(
+    /(?<!\*\/)\n {4}(?:readonly |get |static )*(?!constructor)(\w+)[?(:<]/g,
+  );
+  const bases = (header.match(/\b[A-Z]\w+/g) ?? []).flatMap((base) => resolve(path, base) ?? []);
+  return [
+    ...[...members].map(([, member]) => `${name}.${member}`),
+    ...bases.flatMap(uncommentedIn),
+  ];
+}
+
+t.test('every public member has a comment', async (t) => {
+  const entries = new Set(readText('package.json').match(/dist\/[^"*]+\.d\.ts/g));
+  t.ok(uncommentedIn('dist/server/raft/types.d.ts#PeerState').length > 0, 'the search works');
+  t.strictSame([...entries].flatMap(exportsOf).flatMap(uncommentedIn), []);
+});
+
 t.test('no public declaration has a default import, which needs esModuleInterop', async (t) => {
   const paths = new Set(readText('package.json').match(/dist\/[^"*]+\.d\.ts/g));
   for (const path of paths) {
