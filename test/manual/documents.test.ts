@@ -79,6 +79,15 @@ t.test('every document that a source file names is there', async (t) => {
   t.same(missing, []);
 });
 
+t.test('the index of the manual lists every page', async (t) => {
+  const listed = linksIn('docs/README.md').map(({ target }) => target);
+  const pages = filesBelow('docs', '.md').filter((path) => !/README|transcripts/.test(path));
+  t.same(
+    pages.filter((path) => !listed.includes(path)),
+    [],
+  );
+});
+
 t.test('the license is the one that the package names', async (t) => {
   const { license } = JSON.parse(readText('package.json')) as { license: string };
   t.equal(license, 'Apache-2.0');
