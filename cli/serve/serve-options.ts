@@ -2,7 +2,7 @@
 import { Option } from 'commander';
 import { formatDuration } from '../../common/parse/duration.js';
 import { defaultPeerPort, parsePeerHosts } from '../../common/parse/host-lists.js';
-import { hasSecret } from '../../common/secret/secret.js';
+import { hasSecret } from '../../common/secret/secret-variables.js';
 import type { NodeOptions } from '../../index.js';
 import { defaults, parseZone } from '../../server/index.js';
 import { archiveOptions } from './archive-options.js';

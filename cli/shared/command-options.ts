@@ -12,7 +12,7 @@ import {
   parseDuration,
 } from '../../common/parse/setting-values.js';
 import { parseTimeOrAge } from '../../common/parse/time.js';
-import { hasSecret } from '../../common/secret/secret.js';
+import { hasSecret } from '../../common/secret/secret-variables.js';
 import type { Client } from '../../index.js';
 import type { DirectoryClient } from '../../embed/directory/connect.js';
 import { LogLogError } from '../../proto/errors.js';

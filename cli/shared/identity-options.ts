@@ -3,7 +3,7 @@ import type { Command } from 'commander';
 import { Option } from 'commander';
 import type { ClientIdentity } from '../../client/transport/grpc-transport.js';
 import { parsePath } from '../../common/paths.js';
-import { secretIn } from '../../common/secret/secret.js';
+import { secretIn } from '../../common/secret/secret-variables.js';
 import { variableName } from './variables.js';
 
 export interface IdentityOptions {

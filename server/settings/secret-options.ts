@@ -5,11 +5,17 @@ import { parseSecrets } from '../../common/secret/secret.js';
 import type { NodeId } from '../raft/types.js';
 import type { HostPort } from './host-port.js';
 import { invalid, isEveryInterface } from './host-port.js';
-import type { NodeOptions } from './options.js';
 
-type Addresses = Partial<
-  Pick<NodeOptions, 'id' | 'secret' | 'peers' | 'join' | 'peerListen' | 'listen' | 'advertise'>
->;
+/** The part of `NodeOptions` that this file needs. */
+interface Addresses {
+  readonly id?: NodeId;
+  readonly secret?: string | undefined;
+  readonly peers?: Readonly<Record<NodeId, string>>;
+  readonly join?: readonly string[];
+  readonly peerListen?: string;
+  readonly listen?: string;
+  readonly advertise?: string;
+}
 
 /** A secret, and the names that a node certifies with it. */
 export interface NodeSecret {

@@ -1,27 +1,25 @@
 /** The syntax of a secret, its variables, and the certificates that follow from it. */
-import { randomBytes, X509Certificate } from 'node:crypto';
+import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 import { writeFile } from 'node:fs/promises';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { connect, createServer } from 'node:tls';
 import { inspect } from 'node:util';
-import fc from 'fast-check';
 import t from 'tap';
 import { parseHosts, parsePeerHosts } from '../../common/parse/host-lists.js';
 import { caKeyOf, certificatesOf } from '../../common/secret/secret-certificates.js';
 import { explainOtherSecret } from '../../common/secret/secret-mismatch.js';
-import {
-  fingerprintOf,
-  fingerprintsOf,
-  parseSecrets,
-  secretIn,
-} from '../../common/secret/secret.js';
+import { fingerprintOf, fingerprintsOf, parseSecrets } from '../../common/secret/secret.js';
+import { secretIn } from '../../common/secret/secret-variables.js';
 import { seededRandom } from '../../testing/seeded-random.js';
 import { readText } from '../project/repository.js';
+import { testSecret } from '../support/secrets.js';
+import { fc } from '../support/seeds.js';
 import { temporaryDirectory } from '../support/temporary.js';
 
-const newSecret = (): string => randomBytes(32).toString('hex');
+let secrets = 0;
+const newSecret = (): string => testSecret(String((secrets += 1)));
 
 function failureOf(work: () => unknown): string {
   try {
@@ -49,7 +47,7 @@ t.test('random bytes are a secret, however they are written', async (t) => {
     const text = `${a}${isUpper ? hex.toUpperCase() : hex}${b}`;
     return secretIn({ LOGLOG_SECRET: text }) === hex;
   });
-  t.doesNotThrow(() => fc.assert(property, { seed: 1, numRuns: 500 }));
+  t.doesNotThrow(() => fc.assert(property, { numRuns: 500 }));
   t.equal(secretIn({ LOGLOG_SECRET: ' ', LOGLOG_SECRET_FILE: '' }), undefined);
 });
 

@@ -1,5 +1,4 @@
 /** Which processes of a data directory inherit PEM text or a secret from its owner. */
-import { randomBytes } from 'node:crypto';
 import t from 'tap';
 import { systemClock } from '../../common/system.js';
 import { LinkServer } from '../../embed/directory/link-server.js';
@@ -10,6 +9,7 @@ import { KnownOptions } from '../../embed/directory/shared-options.js';
 import type { LinkToProcess, OwnerControl, ToOwner } from '../../embed/link/link.js';
 import { linkVersion } from '../../embed/link/link.js';
 import { resolveOptions } from '../../server/settings/options.js';
+import { testSecret } from '../support/secrets.js';
 
 const tls = { cert: '/etc/n1.pem', key: '-----BEGIN PRIVATE KEY-----\nsecret\n' };
 
@@ -37,7 +37,7 @@ t.test('a release that would print PEM text as a path does not get it', async (t
 });
 
 t.test('no other process gets the secret, or can start the node without it', async (t) => {
-  const secret = randomBytes(32).toString('hex');
+  const secret = testSecret('old');
   const options = { peers: { n1: '127.0.0.1:7601' }, secret };
   const [earlier, current = {}] = [
     await inherited({}, options),
@@ -53,7 +53,7 @@ t.test('no other process gets the secret, or can start the node without it', asy
     known.noteOwner(current);
     return known.secretProblem('data')?.message ?? known.forTakeover.secret;
   };
-  const next = randomBytes(32).toString('hex');
+  const next = testSecret('new');
   t.match(takeover({}), /cannot run it/);
   t.match(takeover({ secret: next }), /the secrets differ/);
   t.equal(takeover({ secret: `${next},${secret}` }), `${next},${secret}`);

@@ -2,6 +2,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
+import { open } from '../../index.js';
 import { filesBelow, readText } from '../project/repository.js';
 import { runSnippet } from '../project/snippets.js';
 import { EmbeddedCluster } from '../support/embedded-cluster.js';
@@ -37,9 +38,9 @@ t.test('the API', async (t) => {
 });
 
 t.test('the command line', async (t) => {
-  const { address } = (await EmbeddedCluster.start(t, 1)).node('n1');
+  await using application = await open({ temporary: true, listen: '127.0.0.1:0' });
   const shell = await ManualShell.create(t, await temporaryDirectory(t));
-  shell.prelude = `export LOGLOG_CLUSTER=${address}`;
+  shell.prelude = `export LOGLOG_CLUSTER=${application.node?.address}`;
   const page = readText('docs/reference/command-line.md');
   const sessions = [...page.matchAll(/^```console\n([^`]*)```$/gm)].map(([, session]) => session);
   const withoutOffsets = (output: string): string => output.replace(/^\d+$/gm, 'OFFSET');

@@ -36,7 +36,7 @@ export const accessMutations: readonly Mutation[] = [
     'false',
   ]),
   breaks('certificates name their owner', 'everybody-a-node', 'takes clients for nodes', [
-    'uris.some((uri) => uri.startsWith(this.#options.nodeUris))',
+    'uris.some((uri) => uri.startsWith(nodeUris) || uri === secretHolderUri)',
     'true',
   ]),
   breaks('certificates name their owner', 'any-node', 'lets a node speak for another', [

@@ -7,7 +7,7 @@ import { splitList } from '../../../common/parse/address.js';
 import { LogLogError } from '../../../proto/errors.js';
 import { checkName } from '../../../server/index.js';
 import type { CertificateAuthority, CertifiedKey } from '../../../common/certificate-authority.js';
-import { secretIn } from '../../../common/secret/secret.js';
+import { secretIn } from '../../../common/secret/secret-variables.js';
 import { examples, parseLimit } from '../../shared/command-options.js';
 import { printLines } from '../../shared/output.js';
 import { parsePath } from '../../../common/paths.js';

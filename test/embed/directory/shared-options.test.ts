@@ -7,6 +7,7 @@ import { settingsOf } from '../../../embed/open-settings.js';
 import { checkOptions } from '../../../common/option-types.js';
 import { nodeOptionTypes, resolveOptions } from '../../../server/settings/options.js';
 import { streamsOptionTypes } from '../../../streams/streams-options.js';
+import { testSecret } from '../../support/secrets.js';
 import { fc } from '../../support/seeds.js';
 
 const peers = { n1: '127.0.0.1:1', n2: '127.0.0.1:2', n3: '127.0.0.1:3' };
@@ -16,6 +17,7 @@ const values = [
   ...numbers,
   ...[true, false, undefined, 'n1', 'off', '127.0.0.1:7600', 'file:///archive', 'relative/file'],
   ...[peers, {}, [], ['127.0.0.1:2'], { cert: 'a.pem', key: 'b.pem', ca: undefined }],
+  testSecret('shared'),
 ];
 
 /** The shared options, or undefined if `open` rejects them. */
@@ -37,7 +39,7 @@ function checkStartable(options: SharedOptions): void {
 }
 
 const names = [...Object.keys(nodeOptionTypes), 'hotBytes', 'acceptLineage'];
-const companions = [{}, { archive: 'file:///archive' }, { peerListen: '127.0.0.1:1' }];
+const companions = [{}, { archive: 'file:///archive' }, { peerListen: '127.0.0.1:1' }, { peers }];
 
 /** Each option with each value that it accepts, and with what it needs beside it. */
 const singles = names.flatMap((name) =>
