@@ -1,5 +1,6 @@
 """A client for LogLog in one file: exact appends, and reads. docs/internals/protocol.md has the rules."""
 
+import os
 import random
 import secrets
 import struct
@@ -8,6 +9,7 @@ import time
 import zlib
 from collections import namedtuple
 from concurrent.futures import Future
+from pathlib import Path
 from queue import SimpleQueue
 
 import grpc
@@ -41,6 +43,14 @@ class LogLogError(Exception):
         self.detail = detail
 
 
+def open_channel(address):
+    """Uses mutual TLS if LOGLOG_TLS_CA, LOGLOG_TLS_KEY and LOGLOG_TLS_CERT name files."""
+    if not os.environ.get("LOGLOG_TLS_CA"):
+        return grpc.insecure_channel(address, CHANNEL_OPTIONS)
+    ca, key, cert = (Path(os.environ[f"LOGLOG_TLS_{name}"]).read_bytes() for name in ("CA", "KEY", "CERT"))
+    return grpc.secure_channel(address, grpc.ssl_channel_credentials(ca, key, cert), CHANNEL_OPTIONS)
+
+
 class Cluster:
     """Calls the node that can answer: the leader for appends, any node for reads."""
 
@@ -52,7 +62,7 @@ class Cluster:
     @property
     def node(self):
         if self._address not in self._channels:
-            self._channels[self._address] = grpc.insecure_channel(self._address, CHANNEL_OPTIONS)
+            self._channels[self._address] = open_channel(self._address)
         return LogLogServiceStub(self._channels[self._address])
 
     def recover(self, error):

@@ -5,12 +5,15 @@ package loglog
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"hash/crc32"
 	"iter"
 	"math/rand/v2"
+	"os"
 	"slices"
 	"sync"
 	"time"
@@ -18,6 +21,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/status"
@@ -33,13 +37,33 @@ const (
 )
 
 var dialOptions = []grpc.DialOption{
-	grpc.WithTransportCredentials(insecure.NewCredentials()),
 	grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(18 << 20)),
 	grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 5 * time.Second}),
 	grpc.WithConnectParams(grpc.ConnectParams{
 		Backoff:           backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 2, MaxDelay: time.Second},
 		MinConnectTimeout: 5 * time.Second,
 	}),
+}
+
+// transportCredentials uses mutual TLS if LOGLOG_TLS_CA, LOGLOG_TLS_CERT and LOGLOG_TLS_KEY name files.
+func transportCredentials() (credentials.TransportCredentials, error) {
+	caPath := os.Getenv("LOGLOG_TLS_CA")
+	if caPath == "" {
+		return insecure.NewCredentials(), nil
+	}
+	ca, err := os.ReadFile(caPath)
+	if err != nil {
+		return nil, err
+	}
+	roots := x509.NewCertPool()
+	if !roots.AppendCertsFromPEM(ca) {
+		return nil, fmt.Errorf("%s has no certificate", caPath)
+	}
+	own, err := tls.LoadX509KeyPair(os.Getenv("LOGLOG_TLS_CERT"), os.Getenv("LOGLOG_TLS_KEY"))
+	if err != nil {
+		return nil, err
+	}
+	return credentials.NewTLS(&tls.Config{RootCAs: roots, Certificates: []tls.Certificate{own}}), nil
 }
 
 // Cluster calls the node that can answer: the leader for appends, any node for reads.
@@ -143,7 +167,12 @@ func call[Request, Response any](
 
 func (c *Cluster) node() (pb.LogLogServiceClient, error) {
 	if c.connections[c.current] == nil {
-		connection, err := grpc.NewClient(c.current, dialOptions...)
+		security, err := transportCredentials()
+		if err != nil {
+			return nil, err
+		}
+		options := append([]grpc.DialOption{grpc.WithTransportCredentials(security)}, dialOptions...)
+		connection, err := grpc.NewClient(c.current, options...)
 		if err != nil {
 			return nil, err
 		}
