@@ -60,3 +60,8 @@ export function fingerprintOf(secret: Buffer): string {
 export function fingerprintsOf(text: string): string[] {
   return parseSecrets(text).map(fingerprintOf);
 }
+
+/** For a message that quotes another setting, which has the secret if two variables were written on one line. */
+export function maskSecrets(message: string): string {
+  return message.replace(/[\da-f]{64}/gi, '***');
+}

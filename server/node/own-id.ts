@@ -5,7 +5,7 @@
 import { randomUUID } from 'node:crypto';
 import { get } from 'node:https';
 import { hostname } from 'node:os';
-import { sleep } from '../../common/call-scope.js';
+import { sleep, withinLimits } from '../../common/call-scope.js';
 import { listen } from '../../common/listen.js';
 import { withKind } from '../../common/logger.js';
 import { isLoopback } from '../../common/parse/address.js';
@@ -59,7 +59,13 @@ export async function findOwnId(
   await listen(server, at, settings.logger);
   try {
     return await search(settings, signal, (address, timeoutMs) =>
-      call(address, certificates, nonce, AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)])),
+      withinLimits(
+        systemClock,
+        'the call',
+        { timeoutMs },
+        (limit) => call(address, certificates, nonce, limit),
+        signal,
+      ).catch(() => ({ type: 'unknown', reason: 'no reply' })),
     );
   } finally {
     server.close().closeAllConnections();
@@ -137,9 +143,7 @@ function call(
     get(`https://${address}${discoveryPath}`, options, (response) => {
       const isSelf = response.destroy().headers[nonceHeader] === nonce;
       resolve(isSelf ? { type: 'self' } : { type: 'other', reason: 'another host' });
-    }).on('error', ({ message }) =>
-      resolve({ type: 'unknown', reason: signal.aborted ? 'no reply' : message }),
-    );
+    }).on('error', ({ message }) => resolve({ type: 'unknown', reason: message }));
   });
 }
 

@@ -6,6 +6,7 @@ import { get } from 'node:https';
 import { join } from 'node:path';
 import t from 'tap';
 import { fingerprintsOf } from '../../common/secret/secret.js';
+import { settingsOf } from '../../embed/open-settings.js';
 import { connect, Node, open } from '../../index.js';
 import { freePorts, HostProcess, until } from '../support/host-process.js';
 import { loglogProgram } from '../support/program.js';
@@ -139,6 +140,22 @@ t.test('serve needs only a directory and peers, and protects every port', async 
   await application.close();
   t.equal(await server.stop(), 0);
   t.notOk(server.output.includes(secret));
+});
+
+t.test('a secret on the line of another variable is not shown', async (t) => {
+  const LOGLOG_PEERS = `app1,app2,app3 LOGLOG_SECRET=${secret}`;
+  const [status, output] = await loglog(
+    { LOGLOG_PEERS },
+    'serve',
+    '--id',
+    'n1',
+    '--data',
+    directory,
+    '--listen',
+    '0',
+  );
+  t.same([status, /LOGLOG_PEERS: .*SECRET=\*\*\*/.test(output)], [2, true]);
+  t.throws(() => settingsOf({}, { LOGLOG_PEERS }, directory), /SECRET=\*\*\*/);
 });
 
 t.test('a node never guesses its ID', async (t) => {
