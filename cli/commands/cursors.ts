@@ -1,6 +1,8 @@
 /** `loglog cursors`: lists the named cursors and their lag. */
 import type { Command } from 'commander';
 import { consumersIn, namedLogsOf } from '../../console/backend/checks/consumer-lags.js';
+import type { Consumers } from '../../console/backend/console-messages.js';
+import type { Client } from '../../index.js';
 import { isConsumerCursor } from '../../proto/protective-cursors.js';
 import type { ClusterOptions, JsonOption } from '../shared/command-options.js';
 import {
@@ -14,6 +16,9 @@ import {
 import { consumerLines, lagCells } from '../shared/consumer-table.js';
 import { formatTable, printResult, warn } from '../shared/output.js';
 
+/** As in `loglog status`. A named log that is down would otherwise delay the list by the whole timeout of a call. */
+const namedLogTimeoutMs = 3000;
+
 export function cursorsCommand(): Command {
   return commandOnCluster('cursors', 'list consumer cursors and their lag')
     .addOption(logOption())
@@ -24,10 +29,7 @@ export function cursorsCommand(): Command {
     .addHelpText('after', examples('loglog cursors', 'loglog cursors --json | jq .cursors'))
     .action((options: ClusterOptions & JsonOption) =>
       withClient(options, async (client) => {
-        const timeoutMs = options.timeout ?? callTimeoutMs;
-        const cursors = await client.cursors({ timeoutMs });
-        const named = options.log === undefined ? await namedLogsOf(client, timeoutMs) : [];
-        const others = await consumersIn(client, named, timeoutMs);
+        const { cursors, others } = await listCursors(client, options);
         const own = cursors
           .filter(({ name }) => isConsumerCursor(name))
           .map((cursor) => ({ log: options.log ?? null, ...cursor }));
@@ -42,4 +44,15 @@ export function cursorsCommand(): Command {
         );
       }),
     );
+}
+
+/** Returns the cursors of the client's log and, without `--log`, the consumers of the named logs. */
+export async function listCursors(
+  client: Client,
+  { log, timeout }: Pick<ClusterOptions, 'log' | 'timeout'>,
+): Promise<{ cursors: Awaited<ReturnType<Client['cursors']>>; others: Consumers }> {
+  const cursors = await client.cursors({ timeoutMs: timeout ?? callTimeoutMs });
+  const timeoutMs = timeout ?? namedLogTimeoutMs;
+  const named = log === undefined ? await namedLogsOf(client, timeoutMs) : [];
+  return { cursors, others: await consumersIn(client, named, timeoutMs) };
 }
