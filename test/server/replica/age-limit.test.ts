@@ -65,3 +65,18 @@ t.test('a cursor with an unread entry doubles the age', async (t) => {
   const [lag] = await site.run(site.log.cursors());
   t.ok(lag !== undefined && lag.oldestWaitMs > 2 * ageMs, 'the consumer still counts as behind');
 });
+
+t.test('a producer whose last entry has expired is told how to continue', async (t) => {
+  const site = await EventSite.start(t, { node: limits.default });
+  const first = site.log.writer({ producer: 'billing' });
+  await site.run(first.write('1'));
+  await site.run(first.close());
+  await site.pass(boundMs);
+  const { firstOffset } = await site.cluster.node('n1').status();
+  const writer = site.log.writer({ producer: 'billing' });
+  const message = /^the last entry of this producer was removed.*resume from a position/;
+  await t.rejects(site.run(writer.last()), { code: 'OFFSET_TRIMMED', firstOffset, message });
+  await site.run(writer.write('2'));
+  await site.run(writer.close());
+  t.same(await site.texts(), ['2']);
+});
