@@ -24,6 +24,15 @@ export const crc32c: Checksum = loadCrc32c(loadModule);
 
 export const bodyChecksum: Checksum = checksumLibrary.checksum;
 
+/** Below this length, the call costs more than the checksum, and that of `node:zlib` is cheaper. */
+const libraryBytesMin = 256;
+
+/** `bodyChecksum` of the bytes between two positions. */
+export function rangeChecksum(view: DataView, from: number, to: number): number {
+  const bytes = new Uint8Array(view.buffer, view.byteOffset + from, to - from);
+  return bytes.length < libraryBytesMin ? zlib.crc32(bytes) : bodyChecksum(bytes);
+}
+
 /** The faster of the two that `load` finds. */
 export function loadLibrary(load: (name: string) => unknown): ChecksumLibrary {
   try {

@@ -2,7 +2,7 @@
  * The messages of loglog.proto as the plain types of service.ts. Chains are hexadecimal in TypeScript and
  * bytes on the wire; an absent text is empty on the wire.
  */
-import { chainBytes } from './batch.js';
+import { chainBytes } from './batch-layout.js';
 import { errorFromWire, errorToWire, leaderFromWire, leaderToWire } from './error-codec.js';
 import type { MessageParts } from './message-parts.js';
 import type * as Wire from './messages.js';

@@ -1,6 +1,6 @@
 /** The inside of a batch body: each entry is a length (32 bits, little-endian) and its bytes. */
 import type { Bad, Batch } from './batch.js';
-import { bad } from './batch.js';
+import { bad } from './batch-reader.js';
 import { batchEntriesMax, entryBytesMax, entryLengthBytes, headerBytes } from './limits.js';
 
 /** Frames entries into one body. The caller respects entryBytesMax and bodyBytesMax. */
@@ -20,17 +20,17 @@ export function encodeEntries(entries: readonly Uint8Array[]): Buffer {
 
 export type CheckedEntries = { readonly ok: true; readonly count: number } | Bad;
 
-/** Walks a body's framing without copying. It is valid only if the entries fill the body exactly. */
-export function checkEntries(body: Buffer): CheckedEntries {
-  let at = 0;
+/** Walks the framing of the body between two positions. It is valid only if the entries fill the body exactly. */
+export function checkEntries(bytes: Buffer, from = 0, to = bytes.length): CheckedEntries {
+  let at = from;
   let count = 0;
-  while (at < body.length) {
-    if (at + entryLengthBytes > body.length) return bad(`length of entry ${count} is truncated`);
-    const length = body.readUInt32LE(at);
+  while (at < to) {
+    if (at + entryLengthBytes > to) return bad(`length of entry ${count} is truncated`);
+    const length = bytes.readUInt32LE(at);
     if (length > entryBytesMax)
       return bad(`length of entry ${count} is ${length}, more than ${entryBytesMax}`);
     at += entryLengthBytes + length;
-    if (at > body.length) return bad(`entry ${count} extends beyond the body`);
+    if (at > to) return bad(`entry ${count} extends beyond the body`);
     count += 1;
     if (count > batchEntriesMax) return bad(`body has more than ${batchEntriesMax} entries`);
   }
@@ -46,7 +46,10 @@ const copiedEntryBytesMax = 128;
 /** Copied at a time, with all small entries that follow: one by one, it would take twice as long. */
 const copiedBytes = 2 ** 15;
 
-const noBytes: Buffer = Buffer.alloc(0);
+/** Small batches share a copy of this size, because an allocation for each would cost more than all else. */
+const sharedCopyBytes = 2 ** 12;
+
+const noBytes = new ArrayBuffer(0);
 
 /** One entry as a reader sees it. */
 export interface Entry {
@@ -65,40 +68,53 @@ export interface Entry {
 
 /** The entries of a verified data batch, from the first whose address is at least `from`. */
 export function entriesOf(batch: Batch, from = 0): Iterable<Entry> & Iterator<Entry, undefined> {
-  return new Entries(batch, from);
+  const { header, body } = batch;
+  const entries = new Entries(body, header.offset + headerBytes, from);
+  entries.enter(0, body.length, header.timeMs);
+  return entries;
 }
 
-/** No generator, which would be slower: docs/internals/design.md. */
-class Entries implements Iterable<Entry>, Iterator<Entry, undefined> {
-  readonly #body: Buffer;
+/** The entries of verified bodies in one buffer. No generator, which would be slower: docs/internals/design.md. */
+export class Entries implements Iterable<Entry>, Iterator<Entry, undefined> {
+  readonly #bytes: Buffer;
   readonly #base: number;
-  readonly #time: Date;
   readonly #from: number;
+  #time = new Date(0);
   #at = 0;
-  /** The body from `#copyAt` on. */
-  #copy: Buffer = noBytes;
+  #bodyEnd = 0;
+  /** The bytes from `#copyAt` up to `#copyEnd`. */
+  #copy: ArrayBuffer = noBytes;
   #copyAt = 0;
+  #copyEnd = 0;
 
-  constructor({ body, header }: Batch, from: number) {
-    this.#body = body;
-    this.#base = header.offset + headerBytes;
-    this.#time = new Date(header.timeMs);
+  /** `base` is the log offset of the first byte. Entries before the offset `from` are skipped. */
+  constructor(bytes: Buffer, base: number, from: number) {
+    this.#bytes = bytes;
+    this.#base = base;
     this.#from = from;
+  }
+
+  /** Continues with the body between two positions, which lies after the previous one. */
+  enter(bodyAt: number, bodyEnd: number, timeMs: number): void {
+    this.#at = bodyAt;
+    this.#bodyEnd = bodyEnd;
+    this.#time = new Date(timeMs);
   }
 
   [Symbol.iterator](): this {
     return this;
   }
 
+  /** Done at the end of each body. */
   next(): IteratorResult<Entry, undefined> {
-    const body = this.#body;
-    while (this.#at < body.length) {
+    const bytes = this.#bytes;
+    while (this.#at < this.#bodyEnd) {
       const offset = this.#base + this.#at;
       const dataAt = this.#at + entryLengthBytes;
-      this.#at = dataAt + body.readUInt32LE(this.#at);
+      this.#at = dataAt + bytes.readUInt32LE(this.#at);
       if (offset < this.#from) continue;
       const isCopied = this.#at - dataAt <= copiedEntryBytesMax;
-      const data = isCopied ? this.#copied(dataAt) : body.subarray(dataAt, this.#at);
+      const data = isCopied ? this.#copied(dataAt) : bytes.subarray(dataAt, this.#at);
       const end = this.#base + this.#at;
       return { done: false, value: { offset, end, time: this.#time, data } };
     }
@@ -107,11 +123,13 @@ class Entries implements Iterable<Entry>, Iterator<Entry, undefined> {
 
   /** The bytes from `from` up to `#at`, in memory that is not the page's. */
   #copied(from: number): Buffer {
-    if (this.#at > this.#copyAt + this.#copy.length) {
+    if (this.#at > this.#copyEnd) {
+      const wanted = Math.min(copiedBytes, Math.max(sharedCopyBytes, this.#bodyEnd - from));
+      const copy = Buffer.allocUnsafeSlow(Math.min(wanted, this.#bytes.length - from));
       this.#copyAt = from;
-      this.#copy = Buffer.allocUnsafeSlow(Math.min(copiedBytes, this.#body.length - from));
-      this.#body.copy(this.#copy, 0, from);
+      this.#copyEnd = from + this.#bytes.copy(copy, 0, from);
+      this.#copy = copy.buffer;
     }
-    return this.#copy.subarray(from - this.#copyAt, this.#at - this.#copyAt);
+    return Buffer.from(this.#copy, from - this.#copyAt, this.#at - from);
   }
 }

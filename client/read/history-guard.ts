@@ -33,7 +33,7 @@ export class HistoryGuard {
 
   /**
    * Throws HISTORY_CHANGED unless the page at `offset` continues the previous ones. A new lineage is
-   * accepted if the hash chain proves that it contains everything read so far.
+   * accepted if the hash chain proves that it contains everything read so far. Only the first and the last batch matter.
    */
   accept(lineage: number | undefined, batches: readonly Batch[], offset: number): void {
     this.checkRequired(lineage, offset);

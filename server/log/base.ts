@@ -82,8 +82,8 @@ export async function stateAt(
     if (baseOffset < state.endOffset || baseOffset >= offset) continue;
     const { file, window } = await openWindow(disk, directory, baseOffset);
     try {
-      const { damage } = await scanBatches(window, segmentBytesMax, state.place, (...batch) =>
-        state.apply(...batch),
+      const { damage } = await scanBatches(window, segmentBytesMax, state.place, (batch) =>
+        state.apply(batch.header(), batch.body()),
       );
       if (damage !== undefined) throw corrupt(baseOffset, state.endOffset, damage.reason);
     } finally {

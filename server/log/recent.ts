@@ -3,7 +3,8 @@
  * as fit. Readers and peers that keep up never touch the disk.
  */
 import type { Batch, BatchHeader } from '../../proto/batch.js';
-import { batchEnd, decodeHeader } from '../../proto/batch.js';
+import { batchEnd } from '../../proto/batch.js';
+import { BatchReader } from '../../proto/batch-reader.js';
 import { logPages } from '../../proto/buffer-owners.js';
 import { headerBytes as headBytes } from '../../proto/limits.js';
 import { assert } from '../../proto/errors.js';
@@ -256,18 +257,9 @@ function slabOf(offset: number): number {
 /** The batches of a verified page, as views of it. */
 export function batchesOf({ bytes }: LogPage): Batch[] {
   const batches: Batch[] = [];
-  for (let at = 0; at < bytes.length;) {
-    const decoded = decodeHeader(bytes, at);
-    assert(decoded.ok, 'a page holds complete batches');
-    const { header } = decoded;
-    const bodyAt = at + headBytes;
-    const end = bodyAt + header.bodyBytes;
-    batches.push({
-      header,
-      headerBytes: bytes.subarray(at, bodyAt),
-      body: bytes.subarray(bodyAt, end),
-    });
-    at = end;
+  for (const reader = new BatchReader(bytes); !reader.isAtEnd; reader.advance()) {
+    assert(reader.checkHeader() === undefined, 'a page holds complete batches');
+    batches.push(reader.batch());
   }
   return batches;
 }

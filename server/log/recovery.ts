@@ -29,7 +29,7 @@ import {
   segmentName,
 } from './segment.js';
 import { batchBeginsAfter, Corruption, isUnfinished, judge } from './corruption.js';
-import type { OnBatch, Place } from './scan.js';
+import type { BatchVisitor, OnBatch, Place } from './scan.js';
 import { scanBatches } from './scan.js';
 import type { SegmentFormat } from './segment.js';
 import {
@@ -150,7 +150,9 @@ async function scanSealed(
   const { file, window } = await openWindow(disk, directory, baseOffset);
   try {
     await startOf(options, window, nextBase, from);
-    const { place, damage } = await scanBatches(window, segmentBytesMax, from, onBatch);
+    const { place, damage } = await scanBatches(window, segmentBytesMax, from, (batch) =>
+      onBatch(batch.header(), batch.body()),
+    );
     if (damage === undefined && place.offset === nextBase) return place;
     const reason = damage?.reason ?? `the next segment begins at offset ${nextBase}`;
     throw new Corruption('within', { baseOffset, nextBase, offset: place.offset }, reason);
@@ -186,8 +188,8 @@ async function recoverLast(
   let end: Place;
   try {
     const start = await startOf(options, window, undefined, from);
-    const onBatch = handOnAfter(baseOffset, from, index, options.onBatch);
-    const { place, damage } = await scanBatches(window, segmentBytesMax, start, onBatch);
+    const visit = handOnAfter(baseOffset, from, index, options.onBatch);
+    const { place, damage } = await scanBatches(window, segmentBytesMax, start, visit);
     const preallocation = new Preallocation(clusterId, baseOffset);
     const where = { baseOffset, nextBase: undefined, offset: place.offset };
     if (damage !== undefined) {
@@ -265,14 +267,15 @@ function handOnAfter(
   from: Place,
   index: SegmentIndex,
   onBatch: OnBatch,
-): OnBatch {
-  return (header, body) => {
-    index.add(header.offset);
-    if (header.offset >= from.offset) return onBatch(header, body);
-    const end = batchEnd(header);
-    if (end > from.offset || (end === from.offset && header.chain !== from.chain)) {
+): BatchVisitor {
+  return (batch) => {
+    const { offset } = batch;
+    index.add(offset);
+    if (offset >= from.offset) return onBatch(batch.header(), batch.body());
+    const end = batchEnd(batch);
+    if (end > from.offset || (end === from.offset && batch.header().chain !== from.chain)) {
       const reason = `the log does not match its checkpoint at ${from.offset}`;
-      throw corrupt(baseOffset, header.offset, reason);
+      throw corrupt(baseOffset, offset, reason);
     }
   };
 }

@@ -1,6 +1,8 @@
 /** Walks the batches of a segment from a known place and verifies each. */
 import type { BatchHeader, Chain } from '../../proto/batch.js';
-import { batchEnd, decodeBatch, decodeHeader, hasDigest, nextChain } from '../../proto/batch.js';
+import { batchEnd, nextChain } from '../../proto/batch.js';
+import { fieldAt } from '../../proto/batch-layout.js';
+import { BatchReader, RunningChain } from '../../proto/batch-reader.js';
 import { LogLogError } from '../../proto/errors.js';
 import { headerBytes } from '../../proto/limits.js';
 import { corrupt, fitsSegment, positionOf, segmentName } from './segment.js';
@@ -33,57 +35,110 @@ export interface Scanned {
 /** Gets each good batch, in order. It may keep the body. */
 export type OnBatch = (header: BatchHeader, body: Buffer) => void;
 
+/** Like `OnBatch`, but decodes only what it needs. It must neither move nor keep the reader. */
+export type BatchVisitor = (batch: BatchReader) => void;
+
 /**
  * Reads batches from `from` to the end of the file, or to the first damage. It verifies digests, since a
  * checksum can be forged. That is cheap enough for each start, which reads little more than
- * `checkpointBytesMax` and the last segment: 0.1 s for 128 MiB. Throws FORMAT_UNKNOWN for a batch of a
- * later version.
+ * `checkpointBytesMax` and the last segment. Throws FORMAT_UNKNOWN for a batch of a later version.
  */
 export async function scanBatches(
   window: SegmentWindow,
   segmentBytesMax: number,
   from: Place,
-  onBatch: OnBatch,
+  visit: BatchVisitor,
 ): Promise<Scanned> {
-  let place = from;
-  for (;;) {
+  const place = new RunningPlace(from);
+  for (let count = headerBytes; ;) {
     const position = positionOf(window.baseOffset, place.offset);
-    if (position === window.length) return { place, damage: undefined };
-    const headerView = await window.bytesAt(position, headerBytes);
-    const decoded = decodeHeader(headerView);
-    if (!decoded.ok) {
-      if (decoded.newerBytes !== undefined) throw fromLaterVersion(window, place, decoded.reason);
-      const reason = window.isReadable(position, headerBytes) ? decoded.reason : unreadableReason;
-      return { place, damage: { type: 'header', reason } };
-    }
-    const { header } = decoded;
-    const reason = misfit(header, headerView, place, window.baseOffset, segmentBytesMax);
-    if (reason !== undefined) return { place, damage: { type: 'misfit', reason } };
-    if (header.kind === 'unknown') {
-      throw fromLaterVersion(window, place, `unknown batch kind ${headerView.readUInt8(6)}`);
-    }
-    const bodyAt = position + headerBytes;
-    const body = await window.bytesAt(bodyAt, header.bodyBytes);
-    if (body.length < header.bodyBytes) {
-      return { place, damage: { type: 'body', header, reason: 'body is truncated' } };
-    }
-    if (!hasDigest({ header, body })) {
-      const readable = window.isReadable(bodyAt, header.bodyBytes);
-      const wrong = readable ? 'body digest does not match' : unreadableReason;
-      return { place, damage: { type: 'body', header, reason: wrong } };
-    }
-    onBatch(header, body);
-    place = placeAfter(header);
+    if (position === window.length) return { place: place.value, damage: undefined };
+    const batch = new BatchReader(await window.bytesFrom(position, count));
+    const isFileEnd = batch.bytes.length < count;
+    do {
+      const damage = damageOf(batch, place, window, segmentBytesMax);
+      // A body that only exceeds the buffer is read again with its header.
+      if (damage === 'incomplete' && !isFileEnd) break;
+      if (damage === 'incomplete') return { place: place.value, damage: truncated(batch) };
+      if (damage !== undefined) return { place: place.value, damage };
+      visit(batch);
+      place.pass(batch);
+      batch.advance();
+    } while (batch.bodyAt <= batch.bytes.length);
+    count = (batch.bodyAt <= batch.bytes.length ? batch.endAt : batch.bodyAt) - batch.at;
   }
+}
+
+/** Why the batch is not the one at `place`. `incomplete` means that the header is, but the buffer ends within the body. */
+function damageOf(
+  batch: BatchReader,
+  place: RunningPlace,
+  window: SegmentWindow,
+  segmentBytesMax: number,
+): Damage | 'incomplete' | undefined {
+  const position = positionOf(window.baseOffset, place.offset);
+  const invalid = batch.checkHeader();
+  if (invalid !== undefined) {
+    if (invalid.newerBytes !== undefined) throw fromLaterVersion(window, place, invalid.reason);
+    const isReadable = window.isReadable(position, headerBytes);
+    return { type: 'header', reason: isReadable ? invalid.reason : unreadableReason };
+  }
+  const reason = place.misfit(batch, window.baseOffset, segmentBytesMax);
+  if (reason !== undefined) return { type: 'misfit', reason };
+  if (batch.kind === 'unknown') {
+    const kind = batch.bytes.readUInt8(batch.at + fieldAt.kind);
+    throw fromLaterVersion(window, place, `unknown batch kind ${kind}`);
+  }
+  if (batch.endAt > batch.bytes.length) return 'incomplete';
+  if (batch.hasDigest()) return undefined;
+  const isReadable = window.isReadable(position + headerBytes, batch.bodyBytes);
+  const wrong = isReadable ? 'body digest does not match' : unreadableReason;
+  return { type: 'body', header: batch.header(), reason: wrong };
+}
+
+function truncated(batch: BatchReader): Damage {
+  return { type: 'body', header: batch.header(), reason: 'body is truncated' };
 }
 
 function fromLaterVersion(
   { baseOffset }: SegmentWindow,
-  { offset }: Place,
+  { offset }: RunningPlace,
   reason: string,
 ): LogLogError {
   const where = `${segmentName(baseOffset)}, offset ${offset}`;
   return new LogLogError('FORMAT_UNKNOWN', `${where}: ${reason}; run a later version of LogLog`);
+}
+
+/** A `Place` that moves over batches without an allocation for each. */
+export class RunningPlace {
+  offset: number;
+  term: number;
+  timeMs: number;
+  readonly #chain: RunningChain;
+
+  constructor({ offset, chain, term, timeMs }: Place) {
+    this.offset = offset;
+    this.term = term;
+    this.timeMs = timeMs;
+    this.#chain = new RunningChain(chain);
+  }
+
+  get value(): Place {
+    return { offset: this.offset, chain: this.#chain.value, term: this.term, timeMs: this.timeMs };
+  }
+
+  /** Why a valid header is not that of the next batch; undefined if it is. */
+  misfit(batch: BatchReader, baseOffset: number, segmentBytesMax: number): string | undefined {
+    return misfitOf(batch, this, batch.continues(this.#chain), baseOffset, segmentBytesMax);
+  }
+
+  /** Moves to the end of the batch. */
+  pass(batch: BatchReader): void {
+    this.offset = batchEnd(batch);
+    this.term = batch.term;
+    this.timeMs = batch.timeMs;
+    batch.copyChainTo(this.#chain);
+  }
 }
 
 /** The place after a batch. */
@@ -100,11 +155,21 @@ export function misfit(
   baseOffset: number,
   segmentBytesMax: number,
 ): string | undefined {
+  const isChained = header.chain === nextChain(place.chain, bytes);
+  return misfitOf(header, place, isChained, baseOffset, segmentBytesMax);
+}
+
+function misfitOf(
+  header: Pick<BatchHeader, 'kind' | 'offset' | 'term' | 'timeMs' | 'bodyBytes'>,
+  place: Omit<Place, 'chain'>,
+  isChained: boolean,
+  baseOffset: number,
+  segmentBytesMax: number,
+): string | undefined {
   if (header.offset !== place.offset) return `found the batch of offset ${header.offset}`;
   if (header.term < place.term) return `term ${header.term} follows term ${place.term}`;
   if (header.timeMs < place.timeMs) return 'the timestamp is before that of the previous batch';
-  if (header.chain !== nextChain(place.chain, bytes))
-    return 'the batch does not continue the hash chain';
+  if (!isChained) return 'the batch does not continue the hash chain';
   const fits = fitsSegment(header, baseOffset, segmentBytesMax);
   return fits ? undefined : 'the batch belongs in the next segment';
 }
@@ -119,28 +184,22 @@ export function wholeBatches(
   offset: number,
   count: number,
 ): LogPage {
-  let at = 0;
-  while (at < count) {
-    const decoded = decodeBatch(bytes, at);
-    if (decoded.ok) {
-      const { header } = decoded.batch;
-      if (header.offset !== offset + at) {
-        const reason = `found the batch of offset ${header.offset}`;
-        throw corrupt(baseOffset, offset + at, reason);
-      }
-      at += batchEnd(header) - header.offset;
-    } else if (at > 0 && isCutShort(bytes, at, count)) {
-      break;
-    } else {
-      throw corrupt(baseOffset, offset + at, decoded.reason);
+  const batch = new BatchReader(bytes);
+  for (; batch.at < count; batch.advance()) {
+    const invalid = batch.checkBatch();
+    const expected = offset + batch.at;
+    if (invalid !== undefined) {
+      if (batch.at > 0 && isCutShort(batch, count)) break;
+      throw corrupt(baseOffset, expected, invalid.reason);
     }
+    if (batch.offset !== expected)
+      throw corrupt(baseOffset, expected, `found the batch of offset ${batch.offset}`);
   }
-  return { offset, next: offset + at, bytes: bytes.subarray(0, at) };
+  return { offset, next: offset + batch.at, bytes: bytes.subarray(0, batch.at) };
 }
 
-/** Whether the request ended within the batch at `at`, rather than the file. */
-function isCutShort(bytes: Buffer, at: number, count: number): boolean {
-  if (bytes.length < count) return false;
-  const header = decodeHeader(bytes, at);
-  return header.ok ? at + headerBytes + header.header.bodyBytes > count : at + headerBytes > count;
+/** Whether the request ended within the batch, rather than the file. */
+function isCutShort(batch: BatchReader, count: number): boolean {
+  if (batch.bytes.length < count) return false;
+  return (batch.checkHeader() === undefined ? batch.endAt : batch.bodyAt) > count;
 }

@@ -107,6 +107,11 @@ export class SegmentWindow {
    * keep views of it. A sector that cannot be read is filled with `unreadableByte`.
    */
   async bytesAt(position: number, count: number): Promise<Buffer> {
+    return (await this.bytesFrom(position, count)).subarray(0, count);
+  }
+
+  /** Like `bytesAt`, but also returns the bytes that follow in the buffer. */
+  async bytesFrom(position: number, count: number): Promise<Buffer> {
     const wanted = Math.min(count, Math.max(0, this.length - position));
     if (wanted === 0) return nothing;
     let at = position - this.#position;
@@ -115,10 +120,10 @@ export class SegmentWindow {
       await this.#fillBuffer(position, bytes);
       at = 0;
     }
-    return this.#buffer.subarray(at, at + wanted);
+    return this.#buffer.subarray(at);
   }
 
-  /** Whether the disk could read these bytes, which `bytesAt` returned last. */
+  /** Whether the disk could read these bytes, which were returned last. */
   isReadable(position: number, count: number): boolean {
     return !this.#unreadable.some((at) => at < position + count && at + sectorBytes > position);
   }

@@ -15,7 +15,8 @@ import { corrupt, indexName, offsetAt, positionOf } from './segment.js';
 import { isUnreadable, openWindow, readSegmentHeader } from './segment-files.js';
 import { scanBatches } from './scan.js';
 import type { BatchHeader } from '../../proto/batch.js';
-import { batchEnd, decodeHeader } from '../../proto/batch.js';
+import { batchEnd } from '../../proto/batch.js';
+import { BatchReader } from '../../proto/batch-reader.js';
 import { headerBytes } from '../../proto/limits.js';
 import type { SegmentWindow } from './segment-files.js';
 
@@ -171,7 +172,7 @@ export async function readSealedIndex(
     const start = { offset: baseOffset, chain, term, timeMs: 0 };
     const index = new SegmentIndex(baseOffset);
     // The index is complete up to a corrupt batch. Reading that batch reports the corruption.
-    await scanBatches(window, segmentBytesMax, start, (header) => index.add(header.offset));
+    await scanBatches(window, segmentBytesMax, start, ({ offset }) => index.add(offset));
     return index;
   } finally {
     await file.close();
@@ -186,14 +187,14 @@ export async function findBatch(
 ): Promise<BatchHeader> {
   const { baseOffset } = window;
   for (let at = index.startBefore(offset); ;) {
-    const decoded = decodeHeader(await window.bytesAt(positionOf(baseOffset, at), headerBytes));
-    if (!decoded.ok) throw corrupt(baseOffset, at, decoded.reason);
-    const { header } = decoded;
-    if (header.offset !== at) {
-      throw corrupt(baseOffset, at, `found the batch of offset ${header.offset}`);
+    const batch = new BatchReader(await window.bytesAt(positionOf(baseOffset, at), headerBytes));
+    const invalid = batch.checkHeader();
+    if (invalid !== undefined) throw corrupt(baseOffset, at, invalid.reason);
+    if (batch.offset !== at) {
+      throw corrupt(baseOffset, at, `found the batch of offset ${batch.offset}`);
     }
-    const end = batchEnd(header);
-    if (offset < end) return header;
+    const end = batchEnd(batch);
+    if (offset < end) return batch.header();
     at = end;
   }
 }

@@ -12,7 +12,9 @@ import { hash } from 'node:crypto';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import type { Bad, BatchHeader, Chain } from '../../proto/batch.js';
-import { bad, batchEnd, chainBytes } from '../../proto/batch.js';
+import { batchEnd } from '../../proto/batch.js';
+import { chainBytes } from '../../proto/batch-layout.js';
+import { bad } from '../../proto/batch-reader.js';
 import { assert, LogLogError } from '../../proto/errors.js';
 import { blockBytes } from '../disk/disk.js';
 
@@ -80,7 +82,7 @@ export function roundUpToBlock(position: number): number {
  * segment has a file of its own, and a `roll` batch starts a new one.
  */
 export function fitsSegment(
-  header: BatchHeader,
+  header: Pick<BatchHeader, 'kind' | 'offset' | 'bodyBytes'>,
   baseOffset: number,
   segmentBytesMax: number,
 ): boolean {

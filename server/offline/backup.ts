@@ -7,7 +7,7 @@
  * A restored log belongs to a new cluster of one node (lineage.ts), with the same offsets.
  */
 import type { Batch, Chain } from '../../proto/batch.js';
-import { batchEnd, decodeBatch, hasDigest, nextChain } from '../../proto/batch.js';
+import { BatchReader, RunningChain } from '../../proto/batch-reader.js';
 import { LogLogError } from '../../proto/errors.js';
 import { batchBytesMax } from '../../proto/limits.js';
 import type { Disk } from '../disk/disk.js';
@@ -213,11 +213,9 @@ async function* batchesIn(disk: Disk, directory: string): AsyncGenerator<Buffer>
 
 /** How many bytes the whole batches take at the beginning of `bytes`. */
 function wholeBytes(bytes: Buffer): number {
-  for (let at = 0; ;) {
-    const decoded = decodeBatch(bytes, at);
-    if (!decoded.ok) return at;
-    at += batchEnd(decoded.batch.header) - decoded.batch.header.offset;
-  }
+  const reader = new BatchReader(bytes);
+  while (reader.checkBatch() === undefined) reader.advance();
+  return reader.at;
 }
 
 /** The batches, which have to continue a log that ends at `offset`. */
@@ -225,25 +223,21 @@ function verified(bytes: Buffer, offset: number, endChain: Chain): Batch[] {
   const batches: Batch[] = [];
   const corrupt = (at: number, reason: string) =>
     new LogLogError('DATA_CORRUPT', `cannot copy the log from offset ${offset + at} on: ${reason}`);
-  let chain = endChain;
-  for (let at = 0; at < bytes.length;) {
-    const decoded = decodeBatch(bytes, at);
-    if (!decoded.ok) throw corrupt(at, decoded.reason);
-    const { batch } = decoded;
-    const { header } = batch;
-    if (header.kind === 'unknown') {
-      const reason = `the batch at offset ${header.offset} was written by a newer version`;
+  const chain = new RunningChain(endChain);
+  for (const batch = new BatchReader(bytes); !batch.isAtEnd; batch.advance()) {
+    const { at } = batch;
+    const invalid = batch.checkBatch();
+    if (invalid !== undefined) throw corrupt(at, invalid.reason);
+    if (batch.kind === 'unknown') {
+      const reason = `the batch at offset ${batch.offset} was written by a newer version`;
       throw new LogLogError('FORMAT_UNKNOWN', `${reason}; run a later version of LogLog`);
     }
-    if (header.offset !== offset + at)
-      throw corrupt(at, `found the batch of offset ${header.offset}`);
-    if (!hasDigest(batch)) throw corrupt(at, 'the digest of a batch does not match');
-    if (nextChain(chain, batch.headerBytes) !== header.chain) {
-      throw corrupt(at, 'the batch does not continue the hash chain');
-    }
-    batches.push(batch);
-    ({ chain } = header);
-    at += batchEnd(header) - header.offset;
+    if (batch.offset !== offset + at)
+      throw corrupt(at, `found the batch of offset ${batch.offset}`);
+    if (!batch.hasDigest()) throw corrupt(at, 'the digest of a batch does not match');
+    if (!batch.continues(chain)) throw corrupt(at, 'the batch does not continue the hash chain');
+    batches.push(batch.batch());
+    batch.copyChainTo(chain);
   }
   return batches;
 }

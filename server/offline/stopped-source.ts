@@ -118,11 +118,8 @@ async function advanceToEnd(disk: Disk, { directory, identity, state }: StoppedL
         break;
       if (positionOf(baseOffset, state.endOffset) > window.length)
         throw damaged('a segment is missing or too short');
-      const { damage } = await scanBatches(
-        window,
-        identity.segmentBytesMax,
-        state.place,
-        (...batch) => state.apply(...batch),
+      const { damage } = await scanBatches(window, identity.segmentBytesMax, state.place, (batch) =>
+        state.apply(batch.header(), batch.body()),
       );
       if (
         damage &&

@@ -403,8 +403,8 @@ class Verification {
     const { chain, term } = header;
     const start =
       wrong === undefined && from ? from : { offset: baseOffset, chain, term, timeMs: 0 };
-    const scanned = await scanBatches(window, format.segmentBytesMax, start, (batch, body) =>
-      this.#count(batch, body),
+    const scanned = await scanBatches(window, format.segmentBytesMax, start, (batch) =>
+      this.#count(batch.header(), batch.body()),
     );
     return this.#endOfSegment(name, window, preallocation, scanned, nextBase);
   }

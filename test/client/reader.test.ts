@@ -373,3 +373,26 @@ t.test('a page has whole batches, beginning with the one that holds the offset',
   await t.rejects(client.readPage({ offset: 0, limit: 0 }), { code: 'LIMIT_INVALID' });
   await fake.clock.run(client.close());
 });
+
+t.test('single events share small copies, and each batch has a time of its own', async (t) => {
+  const fake = new FakeCluster(1);
+  const client = clientOf(fake);
+  const texts = numbered(300).map((text, index) => text.padEnd(index % 200, '.'));
+  for (const text of texts) await fake.clock.run(client.append(text));
+  const entries = await fake.clock.run(collect(client.read()));
+  t.strictSame(textsOf(entries), texts);
+  const headers = fake.log.batches
+    .map(({ header }) => header)
+    .filter(({ kind }) => kind === 'data');
+  t.strictSame(
+    entries.map(({ offset, time }) => [offset, time.getTime()]),
+    headers.map(({ offset, timeMs }) => [offset + headerBytes, timeMs]),
+  );
+  t.equal(new Set(entries.map(({ time }) => time)).size, texts.length);
+  const small = entries.filter(({ data }) => data.length <= 128);
+  t.ok(
+    small.every(({ data }) => data.buffer.byteLength <= 4096),
+    'none of them keeps the page',
+  );
+  await fake.clock.run(client.close());
+});

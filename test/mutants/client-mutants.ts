@@ -66,28 +66,28 @@ export const clientMutations: readonly Mutation[] = [
     'clients keep order',
     'gap-not-closed',
     'forgets that entries move up when one before them is given up',
-    ['submission.at = end;', ''],
+    ['submission.at = end;', '', 'removeSettled'],
   ),
   breaks('outcomes are honest', 'flush-forgets', 'takes what nobody asks for to be settled', [
     'if (this.#submissionCount > this.#attached.size)',
     'if (false)',
   ]),
   breaks('reads are committed', 'client-believes-pages', 'does not verify pages', [
-    'if (header.offset !== next)',
+    'if (batch.offset !== next)',
     'if (false)',
-    'verifyPage',
+    'checkPage',
   ]),
   breaks(
     'reads are committed',
     'later-version-spoils-page',
     'keeps back what comes before a batch of a later version',
-    ['if (batches.length > 0) return batches;', '', 'verifyPage'],
+    ['if (batch.at > 0)', 'if (false)', 'checkPage'],
   ),
   breaks(
     'reads are committed',
     'reader-at-batch',
     'begins with the batch instead of the entry that was asked for',
-    ['entriesOf(batch.value, wanted.from)', 'entriesOf(batch.value)', 'next'],
+    ['new Entries(bytes, offset, wanted.from)', 'new Entries(bytes, offset, 0)', 'WantedEntries'],
   ),
   breaks('reads are committed', 'reader-ends-early', 'ends where the log of any one node does', [
     'this.end(true, scope.signal)',

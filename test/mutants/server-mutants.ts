@@ -24,7 +24,7 @@ export const serverMutations: readonly Mutation[] = [
     ],
   ),
   breaks('changes are found', 'backup-without-digests', 'copies entries that were changed', [
-    '!hasDigest(batch)',
+    '!batch.hasDigest()',
     'false',
     'verified',
   ]),

@@ -6,7 +6,6 @@ import t from 'tap';
 import type { Batch, BatchKind } from '../../proto/batch.js';
 import {
   batchEnd,
-  batchKinds,
   buildBatch,
   decodeBatch,
   decodeHeader,
@@ -14,6 +13,7 @@ import {
   nextChain,
   sumsOf,
 } from '../../proto/batch.js';
+import { batchKinds } from '../../proto/batch-layout.js';
 import { encodeEntries } from '../../proto/entries.js';
 import { batchEntriesMax, bodyBytesMax, headerBytes } from '../../proto/limits.js';
 import type { BatchVector } from '../project/vectors.js';

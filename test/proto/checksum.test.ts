@@ -2,7 +2,7 @@ import { fc } from '../support/seeds.js';
 import { createRequire } from 'node:module';
 import { crc32 } from 'node:zlib';
 import t from 'tap';
-import { bodyChecksum, checksumLibrary, loadLibrary } from '../../proto/checksum.js';
+import { bodyChecksum, checksumLibrary, loadLibrary, rangeChecksum } from '../../proto/checksum.js';
 
 const check = Buffer.from('123456789');
 /** The check value of CRC-32/ISO-HDLC in the catalogue of parametrised CRC algorithms. */
@@ -30,4 +30,20 @@ t.test('both agree for bytes of any length at any position', async (t) => {
     }),
   );
   t.equal(bodyChecksum(Buffer.alloc(0)), 0);
+});
+
+t.test('the checksum of a range agrees at every length and alignment', async (t) => {
+  const memory = Buffer.from(
+    Array.from({ length: 1200 }, (_, index) => (index * 167) ^ (index >> 3)),
+  );
+  const bytes = memory.subarray(3);
+  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+  const wrong: string[] = [];
+  for (let from = 0; from < 9; from += 1) {
+    for (let to = from; to <= bytes.length; to += 1) {
+      if (rangeChecksum(view, from, to) !== crc32(bytes.subarray(from, to)))
+        wrong.push(`${from}-${to}`);
+    }
+  }
+  t.same(wrong, []);
 });
