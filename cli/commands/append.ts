@@ -3,8 +3,9 @@ import { Command, Option } from 'commander';
 import { randomUUID } from 'node:crypto';
 import { stat } from 'node:fs/promises';
 import { internal } from '../../client/internal.js';
-import type { Client, Position, Ticket, Writer } from '../../index.js';
-import { LogLogError, withOutcome } from '../../proto/errors.js';
+import type { OrderedAppends } from '../../client/write/ordered-appends.js';
+import type { Client } from '../../index.js';
+import { LogLogError } from '../../proto/errors.js';
 import { bodyBytesMax, entryLengthBytes } from '../../proto/limits.js';
 import type { ClusterOptions, JsonOption } from '../shared/command-options.js';
 import {
@@ -18,10 +19,12 @@ import {
   withClient,
 } from '../shared/command-options.js';
 import type { Framing } from '../shared/frames.js';
-import { entriesOf, inputFrames, lineWarning } from '../shared/frames.js';
+import { groupsOf, inputFrames, lineWarning } from '../shared/frames.js';
 import { chunksOf } from '../shared/input-chunks.js';
 import { Interruption } from '../shared/interruption.js';
 import { Output, startProgress, warn } from '../shared/output.js';
+import type { Stored } from '../shared/receipts.js';
+import { Receipts } from '../shared/receipts.js';
 
 /** How long an entry may wait for its acknowledgement without --timeout. */
 const entryTimeoutMs = 30_000;
@@ -103,10 +106,10 @@ async function appendArguments(
   return runAppend([], { ...options, file: files });
 }
 
-type Print = (position: Position) => Promise<void>;
+type Print = (stored: Stored) => Promise<void>;
 
-/** After `stop`, it yields the complete entries that have been read, and then throws the reason of that signal. */
-type Input = (stop: AbortSignal) => AsyncIterable<Buffer>;
+/** Yields groups of entries. After `stop`, it yields the complete entries that have been read, and then throws the reason of that signal. */
+type Input = (stop: AbortSignal) => AsyncIterable<Buffer[]>;
 
 interface EachOptions {
   readonly timeoutMs: number;
@@ -134,9 +137,12 @@ async function runAppend(texts: readonly string[], options: AppendCommandOptions
   const work = withClient(options, async (client) => {
     const interrupted = interruption.listen();
     let checked: Promise<void> | undefined;
-    const print: Print = ({ offset, end }) => {
+    const print: Print = ({ offsets, end }) => {
       if (options.log === undefined) checked ??= warnIfShared(client);
-      return output.line(options.json ? JSON.stringify({ offset, end }) : String(offset));
+      const lines = options.json
+        ? offsets.map((offset) => JSON.stringify({ offset, end }))
+        : offsets;
+      return output.line(lines.join('\n'));
     };
     try {
       if (expect === undefined)
@@ -176,17 +182,17 @@ async function appendEach(client: Client, input: Input, options: EachOptions): P
   const progress = startProgress('appending', process.stdout.isTTY ? undefined : totalBytes);
   let bytesAcknowledged = 0;
   let stored = 0;
-  const receipts = new Receipts(async (position, bytes) => {
-    stored += 1;
+  const receipts = new Receipts(async (group, bytes) => {
+    stored += group.offsets.length;
     bytesAcknowledged += bytes;
     progress.update(bytesAcknowledged);
-    await print(position);
+    await print(group);
   });
   const lastStored = (): string =>
     `${unit} ${stored} of the input is the last that is known to be stored`;
   try {
-    const entries = input(AbortSignal.any([interrupted, receipts.signal]));
-    await send(client, entries, receipts, timeoutMs).finally(() => progress.stop());
+    const groups = input(AbortSignal.any([interrupted, receipts.signal]));
+    await send(client, groups, receipts, timeoutMs).finally(() => progress.stop());
   } catch (error) {
     if (stored === 0 || !(error instanceof LogLogError)) throw error;
     if (error === interrupted.reason) return warn(`${error.message}; ${lastStored()}`);
@@ -198,61 +204,63 @@ async function appendEach(client: Client, input: Input, options: EachOptions): P
 
 async function send(
   client: Client,
-  entries: AsyncIterable<Buffer>,
+  groups: AsyncIterable<Buffer[]>,
   receipts: Receipts,
   timeoutMs: number,
 ): Promise<void> {
-  let writer: Writer | undefined;
+  let appends: OrderedAppends | undefined;
   try {
-    for await (const entry of entries) {
+    for await (const group of groups) {
       if (receipts.failed) break;
       if (receipts.count === 0) {
         // A single entry needs no producer. The log remembers only so many of them.
-        const durable = client.append(entry, { key: randomUUID(), timeoutMs });
-        receipts.add({ durable }, entry.length);
+        const first = group.splice(0, 1);
+        const durable = client.append(first, { key: randomUUID(), timeoutMs });
+        receipts.add(durable, first.length, bytesOf(first));
         await receipts.settled();
-        continue;
+        if (group.length === 0) continue;
       }
-      writer ??= client.writer({ timeoutMs });
-      receipts.add(await writer.write(entry), entry.length);
-      if (receipts.pending >= entriesPendingMax) await receipts.settled();
+      appends ??= client[internal].orderedAppends(timeoutMs);
+      const { durable } = await appends.append(group);
+      receipts.add(durable, group.length, bytesOf(group));
+      await receipts.pendingBelow(entriesPendingMax);
     }
   } finally {
-    // Malformed input and a signal end the loop too, while the entries before are in flight. The receipts report a
-    // failure of the writer, which closing the client would otherwise throw in their place.
-    await receipts.settled().catch(() => undefined);
-    await writer?.close().catch(() => undefined);
-    await receipts.settled();
+    // Malformed input and a signal end the loop too, while the entries before are in flight.
+    await receipts.settled().finally(() => appends?.close());
   }
 }
 
 /** One batch: all entries are appended, or none. */
 async function appendTogether(
   client: Client,
-  entries: AsyncIterable<Buffer>,
+  groups: AsyncIterable<Buffer[]>,
   { timeoutMs, expect, print }: { timeoutMs: number; expect: number; print: Print },
 ): Promise<void> {
   const batch: Buffer[] = [];
   let bytes = 0;
-  for await (const entry of entries) {
-    bytes += entryLengthBytes + entry.length;
+  for await (const group of groups) {
+    bytes += entryLengthBytes * group.length + bytesOf(group);
     if (bytes > bodyBytesMax) {
       const message = `--expect appends one batch, which is limited to ${bodyBytesMax} bytes`;
       throw new LogLogError('BATCH_TOO_LARGE', message, { limit: bodyBytesMax });
     }
-    batch.push(entry);
+    batch.push(...group);
   }
   if (batch.length === 0) throw nothingToAppend();
-  const { offsets, end } = await client.append(batch, { expect, timeoutMs, key: randomUUID() });
-  for (const offset of offsets) await print({ offset, end });
+  await print(await client.append(batch, { expect, timeoutMs, key: randomUUID() }));
+}
+
+function bytesOf(entries: readonly Buffer[]): number {
+  return entries.reduce((sum, { length }) => sum + length, 0);
 }
 
 function nothingToAppend(): LogLogError {
   return new LogLogError('EMPTY_APPEND', 'nothing to append: the input has no entries');
 }
 
-async function* entriesOfTexts(texts: readonly string[]): AsyncGenerator<Buffer, void> {
-  for (const text of texts) yield Buffer.from(text);
+async function* entriesOfTexts(texts: readonly string[]): AsyncGenerator<Buffer[], void> {
+  for (const text of texts) yield [Buffer.from(text)];
 }
 
 /** No entry spans two files. */
@@ -260,15 +268,15 @@ async function* entriesIn(
   files: readonly string[],
   framing: Framing,
   stop: AbortSignal,
-): AsyncGenerator<Buffer, void> {
+): AsyncGenerator<Buffer[], void> {
   for (const file of files.length === 0 ? [undefined] : files) {
     let warning: string | undefined;
-    for await (const entry of entriesOf(chunksOf(file, stop), framing)) {
+    for await (const group of groupsOf(chunksOf(file, stop), framing)) {
       if (framing.type === 'line' && warning === undefined) {
-        warning = lineWarning(entry);
+        for (const line of group) warning ??= lineWarning(line);
         if (warning !== undefined) warn(file === undefined ? warning : `${file}: ${warning}`);
       }
-      yield entry;
+      yield group;
     }
   }
 }
@@ -287,73 +295,4 @@ async function lengthOf(files: readonly string[]): Promise<number | undefined> {
   return stats.every((one) => one.isFile())
     ? stats.reduce((sum, one) => sum + one.size, 0)
     : undefined;
-}
-
-/** Reports acknowledgements in the order of the entries, up to the first failure. */
-export class Receipts {
-  readonly #onAcknowledged: (position: Position, bytes: number) => Promise<void>;
-  #settled: Promise<void> = Promise.resolve();
-  #failure: LogLogError | undefined;
-  readonly #failing = new AbortController();
-  #count = 0;
-  #pending = 0;
-
-  /** Calls back for one entry at a time. */
-  constructor(onAcknowledged: (position: Position, bytes: number) => Promise<void>) {
-    this.#onAcknowledged = onAcknowledged;
-  }
-
-  /** Entries added. */
-  get count(): number {
-    return this.#count;
-  }
-
-  /** Entries without a result yet. */
-  get pending(): number {
-    return this.#pending;
-  }
-
-  get failed(): boolean {
-    return this.#failure !== undefined;
-  }
-
-  /** Aborted at the first failure. */
-  get signal(): AbortSignal {
-    return this.#failing.signal;
-  }
-
-  add({ durable }: Ticket, bytes: number): void {
-    this.#count++;
-    this.#pending++;
-    this.#settled = this.#settled.then(async () => {
-      const result = await durable.then(
-        (position) => ({ position }),
-        (error: unknown) => ({ error }),
-      );
-      this.#pending--;
-      if ('error' in result) this.#fail(result.error);
-      else if (this.#failure === undefined) await this.#onAcknowledged(result.position, bytes);
-      // An entry after the failed one is in the log, though its offset was not printed. A script
-      // that appends the rest again would duplicate it.
-      else this.#failure = withOutcome(this.#failure, 'unknown');
-    });
-    // settled() reports a rejection.
-    this.#settled.catch(() => {});
-  }
-
-  /**
-   * Resolves when every entry so far is acknowledged. Otherwise throws the first failure, with an
-   * unknown outcome if the failed entry or a later one may be in the log.
-   */
-  async settled(): Promise<void> {
-    await this.#settled;
-    if (this.#failure !== undefined) throw this.#failure;
-  }
-
-  #fail(error: unknown): void {
-    if (!(error instanceof LogLogError)) throw error;
-    this.#failure ??= error;
-    this.#failing.abort(error);
-    if (error.outcome !== 'none') this.#failure = withOutcome(this.#failure, 'unknown');
-  }
 }

@@ -1,9 +1,9 @@
 /**
- * Splits a stream of bytes into entries, and frames entries to join them again. At most one entry
- * and one chunk are in memory.
+ * Splits a stream of bytes into entries, and frames entries to join them again. At most one group of
+ * entries and one chunk are in memory.
  */
 import { assert, LogLogError } from '../../proto/errors.js';
-import { entryBytesMax } from '../../proto/limits.js';
+import { entryBytesMax, entryLengthBytes } from '../../proto/limits.js';
 
 /** `u32` puts the length before each entry: four bytes, little-endian. */
 export const inputFrames = ['line', 'text', 'whole', 'u32'] as const;
@@ -21,19 +21,62 @@ const carriageReturn = 0x0d;
 const utf8Mark = Buffer.from('\ufeff');
 const u32Bytes = 4;
 
+/** A group is appended atomically, so it must not exceed the smallest size to which a client limits its batches. */
+const groupBytesMax = 32 * 1024;
+
+/** Finds entries synchronously, because a promise for each would cost more than appending it. */
+interface Splitter {
+  /** The entries that end in this chunk. */
+  split(chunk: Buffer): Iterable<Buffer>;
+  /** The entries that the end of the input completes. */
+  finish(): Iterable<Buffer>;
+}
+
 /** Throws ENTRY_TOO_LARGE, and BAD_FRAMING for truncated `u32` input. */
-export function entriesOf(chunks: Chunks, framing: Framing): AsyncGenerator<Buffer, void> {
+export async function* entriesOf(chunks: Chunks, framing: Framing): AsyncGenerator<Buffer, void> {
+  for await (const group of groupsOf(chunks, framing)) yield* group;
+}
+
+/** Like `entriesOf`, but yields small entries together. It never waits for more input to fill a group. */
+export async function* groupsOf(chunks: Chunks, framing: Framing): AsyncGenerator<Buffer[], void> {
+  const splitter = splitterOf(framing);
+  for await (const chunk of chunks) yield* grouped(splitter.split(chunk));
+  yield* grouped(splitter.finish());
+}
+
+/** The entries before an error are yielded before it is thrown. */
+function* grouped(entries: Iterable<Buffer>): Generator<Buffer[], void> {
+  let group: Buffer[] = [];
+  let bytes = 0;
+  try {
+    for (const entry of entries) {
+      const framedBytes = entryLengthBytes + entry.length;
+      if (group.length > 0 && bytes + framedBytes > groupBytesMax) {
+        yield group;
+        [group, bytes] = [[], 0];
+      }
+      group.push(entry);
+      bytes += framedBytes;
+    }
+  } catch (error) {
+    if (group.length > 0) yield group;
+    throw error;
+  }
+  if (group.length > 0) yield group;
+}
+
+function splitterOf(framing: Framing): Splitter {
   switch (framing.type) {
     case 'line':
-      return lines(chunks);
+      return lines();
     case 'text':
-      return textLines(chunks);
+      return textLines();
     case 'whole':
-      return whole(chunks);
+      return whole();
     case 'u32':
-      return lengthPrefixed(chunks);
+      return lengthPrefixed();
     case 'split':
-      return slices(chunks, framing.bytes);
+      return slices(framing.bytes);
   }
 }
 
@@ -52,31 +95,42 @@ export function frameEntry(entry: Buffer, frame: OutputFrame): Buffer[] {
 }
 
 /** Without newlines. The last line needs none. A blank line is an empty entry. */
-async function* lines(chunks: Chunks): AsyncGenerator<Buffer, void> {
-  const line = new ByteQueue();
-  for await (const chunk of chunks) {
-    let start = 0;
-    for (let end = chunk.indexOf(newline); end !== -1; end = chunk.indexOf(newline, start)) {
-      line.push(chunk.subarray(start, end));
-      checkLength(line.length);
-      yield line.take(line.length);
-      start = end + 1;
-    }
-    line.push(chunk.subarray(start));
-    checkLength(line.length);
-  }
-  if (line.length > 0) yield line.take(line.length);
+function lines(): Splitter {
+  const begun = new ByteQueue();
+  return {
+    *split(chunk) {
+      let start = 0;
+      for (let end = chunk.indexOf(newline); end !== -1; end = chunk.indexOf(newline, start)) {
+        const part = chunk.subarray(start, end);
+        checkLength(begun.length + part.length);
+        start = end + 1;
+        if (begun.length === 0) {
+          yield part;
+        } else {
+          begun.push(part);
+          yield begun.take(begun.length);
+        }
+      }
+      begun.push(chunk.subarray(start));
+      checkLength(begun.length);
+    },
+    finish: () => begun.takeRest(),
+  };
 }
 
 /** Like `lines`, but strips the CR of CRLF and a leading byte order mark. Rejects UTF-16. */
-async function* textLines(chunks: Chunks): AsyncGenerator<Buffer, void> {
+function textLines(): Splitter {
+  const raw = lines();
   let isFirst = true;
-  for await (const line of lines(chunks)) {
-    if (isFirst && hasUtf16Mark(line)) throw new LogLogError('BAD_FRAMING', utf16Advice);
-    const start = isFirst && hasUtf8Mark(line) ? utf8Mark.length : 0;
-    isFirst = false;
-    yield line.subarray(start, line.at(-1) === carriageReturn ? -1 : undefined);
+  function* stripped(found: Iterable<Buffer>): Generator<Buffer, void> {
+    for (const line of found) {
+      if (isFirst && hasUtf16Mark(line)) throw new LogLogError('BAD_FRAMING', utf16Advice);
+      const start = isFirst && hasUtf8Mark(line) ? utf8Mark.length : 0;
+      isFirst = false;
+      yield line.subarray(start, line.at(-1) === carriageReturn ? -1 : undefined);
+    }
   }
+  return { split: (chunk) => stripped(raw.split(chunk)), finish: () => stripped(raw.finish()) };
 }
 
 const utf16Advice = 'the input is UTF-16, which cannot be split into lines; convert it to UTF-8';
@@ -84,7 +138,7 @@ const utf16Advice = 'the input is UTF-16, which cannot be split into lines; conv
 /** A warning if an entry of `--frame line` has bytes that are probably not meant as content. */
 export function lineWarning(line: Buffer): string | undefined {
   if (hasUtf16Mark(line)) return utf16Advice;
-  if (!hasUtf8Mark(line) && line.at(-1) !== carriageReturn) return undefined;
+  if (!hasUtf8Mark(line) && line[line.length - 1] !== carriageReturn) return undefined;
   return 'the input has CRLF line endings or a byte order mark, which become part of the entries; use --frame text to strip them';
 }
 
@@ -97,45 +151,53 @@ function hasUtf16Mark(line: Buffer): boolean {
 }
 
 /** The whole input as one entry. Empty input has none. */
-async function* whole(chunks: Chunks): AsyncGenerator<Buffer, void> {
+function whole(): Splitter {
   const bytes = new ByteQueue();
-  for await (const chunk of chunks) {
-    bytes.push(chunk);
-    checkLength(bytes.length);
-  }
-  if (bytes.length > 0) yield bytes.take(bytes.length);
+  return {
+    split(chunk) {
+      bytes.push(chunk);
+      checkLength(bytes.length);
+      return [];
+    },
+    finish: () => bytes.takeRest(),
+  };
 }
 
-async function* lengthPrefixed(chunks: Chunks): AsyncGenerator<Buffer, void> {
+function lengthPrefixed(): Splitter {
   const bytes = new ByteQueue();
   let length: number | undefined;
-  for await (const chunk of chunks) {
-    bytes.push(chunk);
-    while (bytes.length >= (length ?? u32Bytes)) {
-      if (length === undefined) {
-        length = bytes.take(u32Bytes).readUInt32LE();
-        checkLength(length);
-      } else {
-        yield bytes.take(length);
-        length = undefined;
+  return {
+    *split(chunk) {
+      bytes.push(chunk);
+      while (bytes.length >= (length ?? u32Bytes)) {
+        if (length === undefined) {
+          length = bytes.take(u32Bytes).readUInt32LE();
+          checkLength(length);
+        } else {
+          yield bytes.take(length);
+          length = undefined;
+        }
       }
-    }
-  }
-  if (length !== undefined || bytes.length > 0) {
-    const missing = length === undefined ? 'a length' : `an entry of ${length} bytes`;
-    throw new LogLogError('BAD_FRAMING', `input ends in the middle of ${missing}`);
-  }
+    },
+    finish() {
+      if (length === undefined && bytes.length === 0) return [];
+      const missing = length === undefined ? 'a length' : `an entry of ${length} bytes`;
+      throw new LogLogError('BAD_FRAMING', `input ends in the middle of ${missing}`);
+    },
+  };
 }
 
 /** The last slice may be shorter. */
-async function* slices(chunks: Chunks, size: number): AsyncGenerator<Buffer, void> {
+function slices(size: number): Splitter {
   checkLength(size);
   const bytes = new ByteQueue();
-  for await (const chunk of chunks) {
-    bytes.push(chunk);
-    while (bytes.length >= size) yield bytes.take(size);
-  }
-  if (bytes.length > 0) yield bytes.take(bytes.length);
+  return {
+    *split(chunk) {
+      bytes.push(chunk);
+      while (bytes.length >= size) yield bytes.take(size);
+    },
+    finish: () => bytes.takeRest(),
+  };
 }
 
 function checkLength(bytes: number): void {
@@ -158,6 +220,11 @@ class ByteQueue {
     if (part.length === 0) return;
     this.#parts.push(part);
     this.#length += part.length;
+  }
+
+  /** Returns all bytes as one entry, or no entry if there are none. */
+  takeRest(): Buffer[] {
+    return this.#length > 0 ? [this.take(this.#length)] : [];
   }
 
   /** Copies only if the bytes arrived in several parts. */

@@ -1,7 +1,7 @@
 import { fc } from '../support/seeds.js';
 import t from 'tap';
 import type { Framing } from '../../cli/shared/frames.js';
-import { entriesOf, frameEntry } from '../../cli/shared/frames.js';
+import { entriesOf, frameEntry, groupsOf } from '../../cli/shared/frames.js';
 import { entryBytesMax } from '../../proto/limits.js';
 
 async function* inPieces(bytes: Buffer, sizes: readonly number[]): AsyncGenerator<Buffer, void> {
@@ -129,4 +129,20 @@ t.test('an entry of exactly the limit is accepted', async (t) => {
     entries.map(({ length }) => length),
     [entryBytesMax],
   );
+});
+
+t.test('a group has at most 32 KiB or one entry, and ends with its chunk', async (t) => {
+  const short = `${'x'.repeat(1020)}\n`;
+  const input = Buffer.from(`a\nb\n${short.repeat(40)}${'y'.repeat(40_000)}\nc\nd`);
+  const counts: number[] = [];
+  for await (const group of groupsOf(inPieces(input, [5]), { type: 'line' }))
+    counts.push(group.length);
+  t.same(counts, [2, 32, 8, 1, 1, 1]);
+});
+
+t.test('the entries before an error in the same chunk are yielded', async (t) => {
+  const input = Buffer.concat([...frameEntry(Buffer.from('good'), 'u32'), Buffer.alloc(4, 0xff)]);
+  const groups = groupsOf(inPieces(input, []), { type: 'u32' });
+  t.same((await groups.next()).value, [Buffer.from('good')]);
+  await t.rejects(groups.next(), { code: 'ENTRY_TOO_LARGE' });
 });

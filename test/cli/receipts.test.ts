@@ -1,35 +1,34 @@
 import t from 'tap';
-import { Receipts } from '../../cli/commands/append.js';
+import type { Stored } from '../../cli/shared/receipts.js';
+import { Receipts } from '../../cli/shared/receipts.js';
 import type { Outcome } from '../../proto/errors.js';
 import { LogLogError } from '../../proto/errors.js';
 
-const acknowledged = (offset: number) => ({
-  durable: Promise.resolve({ offset, end: offset + 1 }),
-});
+const acknowledged = (offset: number) => Promise.resolve({ offsets: [offset], end: offset + 1 });
 
 function failed(outcome: Outcome) {
   const durable = Promise.reject(new LogLogError('DEADLINE', 'too late', { outcome }));
   durable.catch(() => {});
-  return { durable };
+  return durable;
 }
 
 function collect() {
   const reported: number[] = [];
-  const receipts = new Receipts(async ({ offset }) => {
-    reported.push(offset);
+  const receipts = new Receipts(async ({ offsets }) => {
+    reported.push(...offsets);
   });
   return { reported, receipts };
 }
 
 t.test('acknowledgements are reported in the order of the entries', async (t) => {
   const { reported, receipts } = collect();
-  let acknowledge: (position: { offset: number; end: number }) => void = () => {};
-  receipts.add({ durable: new Promise((resolve) => (acknowledge = resolve)) }, 1);
-  receipts.add(acknowledged(2), 1);
+  let acknowledge: (stored: Stored) => void = () => {};
+  receipts.add(new Promise((resolve) => (acknowledge = resolve)), 1, 1);
+  receipts.add(acknowledged(2), 1, 1);
   await new Promise((resolve) => setImmediate(resolve));
   t.same(reported, []);
   t.equal(receipts.pending, 2);
-  acknowledge({ offset: 1, end: 2 });
+  acknowledge({ offsets: [1], end: 2 });
   await receipts.settled();
   t.same(reported, [1, 2]);
   t.equal(receipts.count, 2);
@@ -37,7 +36,8 @@ t.test('acknowledgements are reported in the order of the entries', async (t) =>
 
 t.test('nothing is reported after a failure', async (t) => {
   const { reported, receipts } = collect();
-  for (const ticket of [acknowledged(1), failed('none'), failed('none')]) receipts.add(ticket, 1);
+  for (const ticket of [acknowledged(1), failed('none'), failed('none')])
+    receipts.add(ticket, 1, 1);
   await t.rejects(receipts.settled(), { code: 'DEADLINE', outcome: 'none' });
   t.same(reported, [1]);
   t.equal(receipts.failed, true);
@@ -46,8 +46,8 @@ t.test('nothing is reported after a failure', async (t) => {
 t.test('if a later entry may be in the log, the outcome is unknown', async (t) => {
   for (const later of [acknowledged(3), failed('unknown')]) {
     const { reported, receipts } = collect();
-    receipts.add(failed('none'), 1);
-    receipts.add(later, 1);
+    receipts.add(failed('none'), 1, 1);
+    receipts.add(later, 1, 1);
     await t.rejects(receipts.settled(), { code: 'DEADLINE', outcome: 'unknown' });
     t.same(reported, []);
   }
@@ -57,6 +57,16 @@ t.test('an error while reporting is thrown', async (t) => {
   const receipts = new Receipts(async () => {
     throw new Error('the disk of the output is full');
   });
-  receipts.add(acknowledged(1), 1);
+  receipts.add(acknowledged(1), 1, 1);
+  await t.rejects(receipts.pendingBelow(1), /full/);
   await t.rejects(receipts.settled(), /full/);
+});
+
+t.test('a full window opens when its oldest append is reported', async (t) => {
+  const { reported, receipts } = collect();
+  receipts.add(Promise.resolve({ offsets: [1, 2, 3], end: 4 }), 3, 3);
+  receipts.add(new Promise(() => {}), 2, 2);
+  await receipts.pendingBelow(4);
+  t.same(reported, [1, 2, 3]);
+  t.same([receipts.pending, receipts.count], [2, 5]);
 });
