@@ -1,11 +1,10 @@
 /** Reads consecutive batches of one segment and verifies their digests and hash chain before an upload. */
 import type { Clock } from '../../common/clock.js';
-import { hasDigest } from '../../proto/batch.js';
+import { BatchReader } from '../../proto/batch-reader.js';
 import { assert } from '../../proto/errors.js';
 import type { LogPage } from '../log/recent.js';
-import { batchesOf } from '../log/recent.js';
 import type { OnBatch, Place } from '../log/scan.js';
-import { misfit, placeAfter } from '../log/scan.js';
+import { batchesPerTurnMax, RunningPlace } from '../log/scan.js';
 import type { SegmentFormat } from '../log/segment.js';
 import { corrupt, encodeSegmentHeader, fitsSegment } from '../log/segment.js';
 import { SegmentIndex } from '../log/segment-index.js';
@@ -45,28 +44,31 @@ export async function readRun(
   const index = new SegmentIndex(baseOffset);
   const parts: Buffer[] = [];
   const chains: ShortChain[] = [];
-  let end = start;
+  const end = new RunningPlace(start);
+  const nextTurn = () => new Promise<void>((resolve) => clock.soon(resolve));
   let lastOffset = start.offset;
   while (end.offset < below) {
     const page = await read(end.offset, pageBytes, below);
     assert(page.next > end.offset, 'a run ends between two batches');
-    for (const batch of batchesOf(page)) {
-      const { header, headerBytes, body } = batch;
-      if (!fitsSegment(header, baseOffset, segmentBytesMax)) break;
-      const reason = hasDigest(batch)
-        ? misfit(header, headerBytes, end, baseOffset, segmentBytesMax)
+    const batch = new BatchReader(page.bytes);
+    for (let count = 1; !batch.isAtEnd; batch.advance(), count += 1) {
+      assert(batch.checkHeader() === undefined, 'a page holds complete batches');
+      if (!fitsSegment(batch, baseOffset, segmentBytesMax)) break;
+      const reason = batch.hasDigest()
+        ? end.misfit(batch, baseOffset, segmentBytesMax)
         : 'body digest does not match';
       if (reason !== undefined) throw corrupt(baseOffset, end.offset, reason);
-      if (index.add(header.offset)) chains.push(shorten(end.chain));
-      onBatch?.(header, body);
-      lastOffset = header.offset;
-      end = placeAfter(header);
+      if (index.add(batch.offset)) chains.push(shorten(end.value.chain));
+      onBatch?.(batch.header(), batch.body());
+      lastOffset = batch.offset;
+      end.pass(batch);
+      if (count % batchesPerTurnMax === 0) await nextTurn();
     }
     if (end.offset > page.offset) parts.push(page.bytes.subarray(0, end.offset - page.offset));
     if (end.offset < page.next) break;
-    await new Promise<void>((resolve) => clock.soon(resolve));
+    await nextTurn();
   }
-  return { start, end, lastOffset, parts, index, chains };
+  return { start, end: end.value, lastOffset, parts, index, chains };
 }
 
 /** Uploads a run that is a complete segment. The index goes first, so that every segment has one; its link goes last. */

@@ -25,6 +25,7 @@ import { dropCheckpointsAfter } from './checkpoint.js';
 import { readWhole } from './log-directory.js';
 import { setLogAside } from './previous-log.js';
 import { LogState } from './log-state.js';
+import type { Pause } from './scan.js';
 import { scanBatches } from './scan.js';
 import type { SegmentFormat } from './segment.js';
 import { corrupt, segmentsIn } from './segment.js';
@@ -75,6 +76,7 @@ export async function stateAt(
   { segmentBytesMax }: SegmentFormat,
   from: LogState,
   offset: number,
+  pause?: Pause,
 ): Promise<LogState> {
   const state = from.clone();
   const directory = segmentsIn(dataDirectory);
@@ -82,8 +84,12 @@ export async function stateAt(
     if (baseOffset < state.endOffset || baseOffset >= offset) continue;
     const { file, window } = await openWindow(disk, directory, baseOffset);
     try {
-      const { damage } = await scanBatches(window, segmentBytesMax, state.place, (batch) =>
-        state.apply(batch.header(), batch.body()),
+      const { damage } = await scanBatches(
+        window,
+        segmentBytesMax,
+        state.place,
+        (batch) => state.apply(batch.header(), batch.body()),
+        pause,
       );
       if (damage !== undefined) throw corrupt(baseOffset, state.endOffset, damage.reason);
     } finally {

@@ -39,15 +39,26 @@ export type OnBatch = (header: BatchHeader, body: Buffer) => void;
 export type BatchVisitor = (batch: BatchReader) => void;
 
 /**
+ * Background work lets the event loop run after this many batches. A mebibyte can hold thousands of them, and
+ * verifying those at once would delay every append by several milliseconds.
+ */
+export const batchesPerTurnMax = 256;
+
+/** Called between two parts of a scan, with the size of the batches since the last call. */
+export type Pause = (bytes: number) => Promise<void>;
+
+/**
  * Reads batches from `from` to the end of the file, or to the first damage. It verifies digests, since a
  * checksum can be forged. That is cheap enough for each start, which reads little more than
  * `checkpointBytesMax` and the last segment. Throws FORMAT_UNKNOWN for a batch of a later version.
+ * A scan in the background passes `pause`, which follows each read and each `batchesPerTurnMax` batches.
  */
 export async function scanBatches(
   window: SegmentWindow,
   segmentBytesMax: number,
   from: Place,
   visit: BatchVisitor,
+  pause?: Pause,
 ): Promise<Scanned> {
   const place = new RunningPlace(from);
   for (let count = headerBytes; ;) {
@@ -55,17 +66,23 @@ export async function scanBatches(
     if (position === window.length) return { place: place.value, damage: undefined };
     const batch = new BatchReader(await window.bytesFrom(position, count));
     const isFileEnd = batch.bytes.length < count;
+    count = headerBytes;
+    let visits = 0;
     do {
       const damage = damageOf(batch, place, window, segmentBytesMax);
-      // A body that only exceeds the buffer is read again with its header.
-      if (damage === 'incomplete' && !isFileEnd) break;
+      if (damage === 'incomplete' && !isFileEnd) {
+        // A body that only exceeds the buffer is read again with its header.
+        count = batch.endAt - batch.at;
+        break;
+      }
       if (damage === 'incomplete') return { place: place.value, damage: truncated(batch) };
       if (damage !== undefined) return { place: place.value, damage };
       visit(batch);
       place.pass(batch);
       batch.advance();
-    } while (batch.bodyAt <= batch.bytes.length);
-    count = (batch.bodyAt <= batch.bytes.length ? batch.endAt : batch.bodyAt) - batch.at;
+      visits += 1;
+    } while (batch.bodyAt <= batch.bytes.length && visits < batchesPerTurnMax);
+    if (visits > 0) await pause?.(batch.at);
   }
 }
 

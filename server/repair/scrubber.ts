@@ -8,6 +8,7 @@ import { LogLogError } from '../../proto/errors.js';
 import type { DiskFile } from '../disk/disk.js';
 import type { LogSettings } from '../settings/log-settings.js';
 import type { Log } from '../log/log.js';
+import type { Pause } from '../log/scan.js';
 import { scanBatches } from '../log/scan.js';
 import { foreignness, misplacement, positionOf } from '../log/segment.js';
 import { openSegmentFile, readSegmentHeader, SegmentWindow } from '../log/segment-files.js';
@@ -20,8 +21,8 @@ import { finalNextBase } from './segment-repair.js';
 /** A starting node has enough to read. */
 const firstDelayMsMin = 60_000;
 
-/** Sets the pace: called after every read, with its length. */
-type Pause = (bytes: number) => Promise<void>;
+/** Timers are no more precise than this, so shorter pauses are added up. */
+const pauseMsMin = 1;
 
 type Settings = Pick<LogSettings, 'scrubBytesPerSecondMax' | 'scrubIntervalMs' | 'logger'> & {
   /** The logs that share the rate. */
@@ -37,6 +38,8 @@ export class Scrubber {
   #isStopped = false;
   /** Where in the log the scrubs of this process begin, from 0 to 1. */
   #startFraction: number | undefined;
+  /** The part of the pauses so far that was too short for a timer. */
+  #owedMs = 0;
   /** Ends the current pause. */
   #endPause: () => void = () => undefined;
 
@@ -105,10 +108,13 @@ export class Scrubber {
   /** Rejects when the node stops. */
   #pause(bytes: number): Promise<void> {
     const { logCount, scrubBytesPerSecondMax } = this.#settings;
-    const delayMs = (bytes * 1000 * logCount()) / scrubBytesPerSecondMax;
+    this.#owedMs += (bytes * 1000 * logCount()) / scrubBytesPerSecondMax;
+    const delayMs = this.#owedMs - (this.#owedMs % pauseMsMin);
+    this.#owedMs -= delayMs;
     return new Promise((resolve, reject) => {
       this.#endPause = () => reject(new LogLogError('SHUTTING_DOWN', 'the node is shutting down'));
       if (this.#isStopped) this.#endPause();
+      else if (delayMs === 0) this.#clock.soon(resolve);
       else this.#timer = this.#clock.after(delayMs, resolve);
     });
   }
@@ -141,7 +147,7 @@ async function isIntact(
   try {
     const file = await openSegmentFile(options.disk, options.directory, baseOffset);
     try {
-      return await isFileIntact(options, baseOffset, pacedFile(file, pause));
+      return await isFileIntact(options, baseOffset, file, pause);
     } finally {
       await file.close();
     }
@@ -157,6 +163,7 @@ async function isFileIntact(
   options: RepairOptions,
   baseOffset: number,
   file: DiskFile,
+  pause: Pause,
 ): Promise<boolean> {
   const { disk, directory, segmentBytesMax, known } = options;
   const nextBase = finalNextBase(options, baseOffset);
@@ -170,8 +177,12 @@ async function isFileIntact(
   const { chain, term } = decoded.header;
   const index = new SegmentIndex(baseOffset);
   const start = { offset: baseOffset, chain, term, timeMs: 0 };
-  const scanned = await scanBatches(window, segmentBytesMax, start, ({ offset }) =>
-    index.add(offset),
+  const scanned = await scanBatches(
+    window,
+    segmentBytesMax,
+    start,
+    ({ offset }) => index.add(offset),
+    pause,
   );
   const { place, damage } = scanned;
   const contradicted = known.some((at) => at.offset === endOffset && at.chain !== place.chain);
@@ -180,18 +191,4 @@ async function isFileIntact(
   if ((await file.length()) !== window.length) return false;
   const saved = await loadIndex(disk, directory, baseOffset, endOffset);
   return saved?.encode(endOffset).equals(index.encode(endOffset)) === true;
-}
-
-function pacedFile(file: DiskFile, pause: Pause): DiskFile {
-  return {
-    async read(into, position) {
-      const bytes = await file.read(into, position);
-      await pause(bytes);
-      return bytes;
-    },
-    write: (parts, position) => file.write(parts, position),
-    truncate: (length) => file.truncate(length),
-    length: () => file.length(),
-    close: () => file.close(),
-  };
 }

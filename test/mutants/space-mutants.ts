@@ -9,7 +9,7 @@ const intact = 'a store returns what was written';
 
 export const spaceMutations: readonly Mutation[] = [
   breaks(safe, 'reclaims-own-entries', "removes an application's entries", [
-    'if (found !== undefined) return { next: batch.header.offset, found };',
+    'if (found !== undefined) return { next: batch.offset, found };',
     '',
     'scanPage',
   ]),

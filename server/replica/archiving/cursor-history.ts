@@ -9,12 +9,14 @@
  * stored: a new leader reads a few bases, and the batches between two of them for each source.
  */
 import { batchEnd } from '../../../proto/batch.js';
+import { BatchReader } from '../../../proto/batch-reader.js';
+import { assert } from '../../../proto/errors.js';
 import { isTombstoneName } from '../../../proto/protective-cursors.js';
 import { decodeBase } from '../../log/base.js';
 import type { Cursors } from '../../log/cursors.js';
 import { isProtected, withCursor } from '../../log/cursors.js';
 import type { LogState } from '../../log/log-state.js';
-import { batchesOf } from '../../log/recent.js';
+import { batchesPerTurnMax } from '../../log/scan.js';
 import type { LeaderContext } from './archive-context.js';
 
 const pageBytes = 2 ** 20;
@@ -115,16 +117,20 @@ export class CursorHistory {
   /** The point after each batch up to `end`. */
   async *#pointsAfter(from: Point, end: number): AsyncGenerator<Point, void> {
     const { history, clock, signal } = this.#context;
+    const nextTurn = () => new Promise<void>((resolve) => clock.soon(resolve));
     let { cursors } = from;
     for (let offset = from.endOffset; offset < end;) {
       signal.throwIfAborted();
       const page = await history.read(offset, pageBytes, end);
-      for (const { header, body } of batchesOf(page)) {
-        if (header.kind === 'cursor') cursors = withCursor(cursors, body);
-        yield { endOffset: batchEnd(header), lastTimeMs: header.timeMs, cursors };
+      const batch = new BatchReader(page.bytes);
+      for (let count = 1; !batch.isAtEnd; batch.advance(), count += 1) {
+        assert(batch.checkHeader() === undefined, 'a page holds complete batches');
+        if (batch.kind === 'cursor') cursors = withCursor(cursors, batch.body());
+        yield { endOffset: batchEnd(batch), lastTimeMs: batch.timeMs, cursors };
+        if (count % batchesPerTurnMax === 0) await nextTurn();
       }
       offset = page.next;
-      await new Promise<void>((resolve) => clock.soon(resolve));
+      await nextTurn();
     }
   }
 

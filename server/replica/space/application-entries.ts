@@ -3,13 +3,13 @@
  * machine's header and the log has that machine's cursor or tombstone. So an import of another cluster's entries is
  * kept until its machine is opened.
  */
-import type { Batch } from '../../../proto/batch.js';
-import { entryLengthBytes, headerBytes } from '../../../proto/limits.js';
+import { BatchReader } from '../../../proto/batch-reader.js';
+import { assert } from '../../../proto/errors.js';
+import { entryLengthBytes } from '../../../proto/limits.js';
 import { machineNameIn } from '../../../proto/machine-entries.js';
 import { logPages } from '../../../proto/buffer-owners.js';
 import { tombstoneOf } from '../../../proto/protective-cursors.js';
 import type { Cursors } from '../../log/cursors.js';
-import { batchesOf } from '../../log/recent.js';
 import type { Store } from '../store.js';
 
 const pageBytes = 2 ** 20;
@@ -34,9 +34,9 @@ export async function scanPage(
   offset: number,
 ): Promise<{ readonly next: number; readonly found?: ApplicationEntry }> {
   const page = await store.log.read(offset, pageBytes, store.readableOffset);
-  for (const batch of batchesOf(page)) {
+  for (const batch = new BatchReader(page.bytes); !batch.isAtEnd; batch.advance()) {
     const found = firstApplicationEntry(batch, store.tip.cursors);
-    if (found !== undefined) return { next: batch.header.offset, found };
+    if (found !== undefined) return { next: batch.offset, found };
   }
   logPages.release(page.bytes);
   return { next: page.next };
@@ -49,23 +49,22 @@ export async function applicationShare(store: Store): Promise<number> {
   let count = 0;
   for (let sample = 0.5; sample < samples; sample += 1) {
     const offset = firstOffset + Math.floor(((end - firstOffset) * sample) / samples);
-    const [batch] = batchesOf(await store.log.read(offset, 1, end));
-    if (batch !== undefined && firstApplicationEntry(batch, store.tip.cursors)) count += 1;
+    const batch = new BatchReader((await store.log.read(offset, 1, end)).bytes);
+    if (!batch.isAtEnd && firstApplicationEntry(batch, store.tip.cursors)) count += 1;
   }
   return count / samples;
 }
 
-function firstApplicationEntry(
-  { header, body }: Batch,
-  cursors: Cursors,
-): ApplicationEntry | undefined {
-  if (header.kind !== 'data') return undefined;
+function firstApplicationEntry(batch: BatchReader, cursors: Cursors): ApplicationEntry | undefined {
+  assert(batch.checkHeader() === undefined, 'a page holds complete batches');
+  if (batch.kind !== 'data') return undefined;
+  const { bytes, bodyAt, endAt } = batch;
   let known: string | undefined;
-  for (let at = 0; at < body.length;) {
-    const end = at + entryLengthBytes + body.readUInt32LE(at);
-    const machine = machineNameIn(body.subarray(at + entryLengthBytes, end));
+  for (let at = bodyAt; at < endAt;) {
+    const end = at + entryLengthBytes + bytes.readUInt32LE(at);
+    const machine = machineNameIn(bytes.subarray(at + entryLengthBytes, end));
     if ((machine === undefined || machine !== known) && !isKnownMachine(cursors, machine))
-      return { offset: header.offset + headerBytes + at, machine };
+      return { offset: batch.offset + at - batch.at, machine };
     known = machine;
     at = end;
   }

@@ -253,10 +253,11 @@ export class Trimmer {
 
   /** Reads the segments that are to be deleted. Corrupt ones are repaired first. */
   async #replay(offset: number): Promise<LogState> {
-    const { store } = this.#parts;
+    const { clock, store } = this.#parts;
     const { disk, directory, format } = store.files;
+    const pause = () => new Promise<void>((resolve) => clock.soon(resolve));
     const from = (await loadBase(disk, directory)) ?? store.genesis;
-    const compute = () => stateAt(disk, directory, format, from, offset);
+    const compute = () => stateAt(disk, directory, format, from, offset, pause);
     return compute().catch(async (error: unknown) => {
       if (!isLoss(error)) throw error;
       const bases = store.log.segments.filter((base) => base < offset);

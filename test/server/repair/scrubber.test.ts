@@ -2,10 +2,12 @@ import type { Test } from 'tap';
 import t from 'tap';
 import { quiet } from '../../../common/logger.js';
 import { batchEnd } from '../../../proto/batch.js';
+import { batchesPerTurnMax } from '../../../server/log/scan.js';
 import { fileHeaderBytes, indexName, positionOf } from '../../../server/log/segment.js';
-import { directory, openLog } from '../log/log-fixture.js';
+import { Batches, clusterId, directory, openLog } from '../log/log-fixture.js';
+import { LogRepair } from '../../../server/repair/log-repair.js';
 import { Scrubber, scrubSegment } from '../../../server/repair/scrubber.js';
-import type { MemoryDisk } from '../../../testing/memory-disk.js';
+import { MemoryDisk } from '../../../testing/memory-disk.js';
 import { VirtualClock } from '../../../testing/virtual-clock.js';
 import type { ClosedLog } from './repair-fixture.js';
 import {
@@ -214,4 +216,62 @@ t.test('a node that restarts every ten minutes scrubs about once per hour', asyn
   const scrubs = later / opened.segments.length;
   t.ok(scrubs >= 12 && scrubs <= 36, `${scrubs} scrubs in a day`);
   await opened.close();
+});
+
+/** An open log with one segment of batches that each have one small entry. */
+async function logOfEvents(t: Test, count: number) {
+  const [disk, batches] = [new MemoryDisk(), new Batches()];
+  const format = { ...options, segmentBytesMax: 2 ** 22 };
+  const { log, told } = await openLog(disk, format);
+  t.teardown(() => log.close());
+  log.append(Array.from({ length: count }, () => batches.next(92)));
+  await told.durableUpTo(batches.endOffset);
+  const source = {
+    donor: new TestDonor(),
+    committedEnd: () => batches.place,
+    onRepaired: () => undefined,
+  };
+  const repair = new LogRepair({
+    ...format,
+    clusterId,
+    disk,
+    directory: `${directory}/log`,
+    log,
+    source,
+  });
+  return { log, repair, batches };
+}
+
+t.test('a scrub pauses within a read of many small batches', async (t) => {
+  const { repair, batches } = await logOfEvents(t, 5000);
+  const parts: number[] = [];
+  t.match(await scrubSegment(repair, 0, async (bytes) => void parts.push(bytes)), { ranges: 0 });
+  t.equal(Math.max(...parts), (batchesPerTurnMax * batches.endOffset) / 5000);
+  t.equal(
+    parts.reduce((sum, bytes) => sum + bytes),
+    batches.endOffset,
+  );
+});
+
+t.test('short pauses add up to the configured rate', async (t) => {
+  const { log, repair, batches } = await logOfEvents(t, 5000);
+  for (const totalMs of [5, 150]) {
+    const clock = new VirtualClock();
+    const timers = t.capture(clock, 'after', clock.after.bind(clock));
+    const scrubIntervalMs = 10_000;
+    const scrubBytesPerSecondMax = (1000 * batches.endOffset) / (totalMs + 0.5);
+    const settings = { scrubIntervalMs, scrubBytesPerSecondMax, logCount: () => 1, logger: quiet };
+    const scrubber = new Scrubber(log, repair, clock, settings);
+    scrubber.start();
+    await clock.pass(1.5 * scrubIntervalMs);
+    scrubber.stop();
+    const pauses = timers()
+      .map(({ args }) => args[0])
+      .filter((delayMs) => delayMs > 0 && delayMs < scrubIntervalMs);
+    t.ok(pauses.every(Number.isInteger), 'a timer would round a fraction');
+    t.equal(
+      pauses.reduce((sum, delayMs) => sum + delayMs),
+      totalMs,
+    );
+  }
 });
