@@ -18,6 +18,9 @@ import { CommitNotices } from './commit-notices.js';
 /** The disk read rate for one peer that catches up. It is limited because appends need the disk as well. */
 const catchUpBytesPerSecondMax = 128 * 2 ** 20;
 
+/** A load is decoded and sent without a pause, during which appends wait. A mebibyte can have thousands of batches. */
+export const loadBatchesTarget = 512;
+
 /**
  * After a peer lacked a body, the next batches of that producer go to it inline, since each missing body
  * delays the commit by a wait and a round trip. The body may only have been late; then references are
@@ -141,12 +144,22 @@ export class Outbox {
    * kept for the appends that will name them.
    */
   async load(peer: NodeId, offset: number, bytesMax: number): Promise<Loaded> {
-    await this.#awaitTurn(peer, bytesMax);
-    const batches = await this.#batchesFrom(offset, bytesMax);
+    const bytes = Math.min(bytesMax, loadBatchesTarget * this.#batchBytesOf(peer));
+    await this.#awaitTurn(peer, bytes);
+    const batches = await this.#batchesFrom(offset, bytes);
     const [first] = batches;
     const chainBefore = first && (await this.#chainBefore(peer, first));
     this.#loaded.set(peer, new Map(batches.map((batch) => [batch.header.offset, batch])));
     return { chainBefore, batches };
+  }
+
+  /** The mean size of the batches in the peer's last load, which predicts the next; Infinity if there is none. */
+  #batchBytesOf(peer: NodeId): number {
+    const loaded = this.#loaded.get(peer);
+    if (loaded === undefined || loaded.size === 0) return Infinity;
+    let bytes = 0;
+    for (const { headerBytes, body } of loaded.values()) bytes += headerBytes.length + body.length;
+    return Math.ceil(bytes / loaded.size);
   }
 
   /** Sends bodies that a follower lacks. */
