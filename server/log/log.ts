@@ -122,7 +122,7 @@ export class Log {
 
   /**
    * Opens the log in a data directory, finishes what a crash interrupted (recovery.ts), and gives every
-   * batch from `start` on to `onBatch`. The log must have reached `start` before, at or after its
+   * batch from `start` on to `onBatch`. The log must have been durable up to `start`, at or after its
    * origin. Throws Corruption for what may be repaired (server/repair), DATA_CORRUPT for another log, and
    * FORMAT_UNKNOWN. The files then stay as they are.
    */

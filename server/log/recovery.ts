@@ -16,6 +16,7 @@ import { join } from 'node:path';
 import { batchEnd } from '../../proto/batch.js';
 import { groupBytesMax } from '../../proto/limits.js';
 import type { Disk, DiskFile } from '../disk/disk.js';
+import { blockBytes } from '../disk/disk.js';
 import {
   corrupt,
   endsAfterHeader,
@@ -67,9 +68,9 @@ export interface Recovered {
 }
 
 /**
- * Gives every batch from `start` on to `onBatch`. The log is known to have reached `start`: a checkpoint
- * says so. Throws Corruption for what the disk has lost, DATA_CORRUPT for files of another log, both
- * with segment, offset and reason, and FORMAT_UNKNOWN.
+ * Gives every batch from `start` on to `onBatch`. The log is known to have been durable up to `start`: a
+ * checkpoint says so. Throws Corruption for what the disk has lost, DATA_CORRUPT for files of another log,
+ * both with segment, offset and reason, and FORMAT_UNKNOWN.
  */
 export async function recover(options: RecoveryOptions, start: Place): Promise<Recovered> {
   const { disk, directory } = options;
@@ -90,7 +91,7 @@ export async function recover(options: RecoveryOptions, start: Place): Promise<R
   }
   const recovered = await recoverLast(options, bases, place);
   if (recovered.index !== undefined)
-    await makeLastWritable(options, recovered.index, recovered.end);
+    await makeLastWritable(options, recovered.index, recovered.end, start.offset);
   if (options.record.isAppending) await options.record.clear();
   return recovered;
 }
@@ -285,7 +286,8 @@ function handOnAfter(
  *
  * If the process was killed in the middle of a write, the scan may have read batches that only the
  * system's memory holds. This node is about to acknowledge them to the leader, and a power cut would
- * take them away.
+ * take them away. A failed sync leaves such batches too. They lie after `durableOffset`, because a
+ * checkpoint is saved only for what is durable (`Store.saveCheckpoint`).
  *
  * A torn write may have left sectors of its own after the end. The pattern must cover them before a new
  * batch is written there: otherwise the next torn write would show old bytes instead of the pattern,
@@ -298,6 +300,7 @@ async function makeLastWritable(
   options: RecoveryOptions,
   { baseOffset }: SegmentIndex,
   { offset }: Place,
+  durableOffset: number,
 ): Promise<void> {
   const { disk, directory, clusterId } = options;
   const indexPath = join(directory, indexName(baseOffset));
@@ -312,7 +315,13 @@ async function makeLastWritable(
       const blockEnd = roundUpToBlock(positionOf(baseOffset, offset));
       await file.truncate(Math.min(blockEnd, await file.length()));
     }
-    await rewriteTail(file, new Preallocation(clusterId, baseOffset), baseOffset, offset);
+    await rewriteTail(
+      file,
+      new Preallocation(clusterId, baseOffset),
+      baseOffset,
+      offset,
+      durableOffset,
+    );
   } finally {
     await file.close();
   }
@@ -323,9 +332,15 @@ async function rewriteTail(
   preallocation: Preallocation,
   baseOffset: number,
   endOffset: number,
+  durableOffset: number,
 ): Promise<void> {
   const end = positionOf(baseOffset, endOffset);
-  const from = Math.max(fileHeaderBytes, end - groupBytesMax);
+  // The last block is always written, for its pattern.
+  const unsynced = positionOf(
+    baseOffset,
+    Math.max(baseOffset, Math.min(durableOffset, endOffset - 1)),
+  );
+  const from = Math.max(fileHeaderBytes, end - groupBytesMax, unsynced - (unsynced % blockBytes));
   for (let at = from; at < end; at += scanChunkBytes) {
     const next = Math.min(end, at + scanChunkBytes);
     const parts = [await readSegment(file, baseOffset, at, next - at)];

@@ -331,6 +331,7 @@ export class Store {
     const offset = this.commitOffset;
     // A restart begins to read here. A majority of others may have committed this place while this
     // node's write is still in flight: after a power failure its log would end before the checkpoint.
+    // Recovery also relies on this when it does not write the log before the checkpoint again.
     if (offset > this.durableOffset || offset === this.#checkpoint.offset) return;
     this.#checkpoint = { offset, batches: 0, saving: this.#write(offset) };
     await this.#checkpoint.saving;

@@ -186,6 +186,22 @@ export const logMutations: readonly Mutation[] = [
     'does not make the end of the log durable again',
     ['await file.write(parts, at);', '', 'rewriteTail'],
   ),
+  breaks(
+    'recovery verifies',
+    'only-last-block-rewritten',
+    'takes the log after its checkpoint for durable',
+    ['Math.min(durableOffset, endOffset - 1)', 'endOffset - 1', 'rewriteTail'],
+  ),
+  breaks(
+    'recovery verifies',
+    'checkpoint-block-not-rewritten',
+    'takes the whole block of its checkpoint for durable',
+    [
+      'unsynced - (unsynced % blockBytes)',
+      'Math.min(roundUpToBlock(unsynced), end - 1)',
+      'rewriteTail',
+    ],
+  ),
   breaks('term and vote are kept twice', 'one-copy', 'writes one of the two copies', [
     'await this.#file.write([slot], i * slotBytes);',
     'await this.#file.write([slot], 0);',
