@@ -23,7 +23,7 @@ export const loglog: Contender = {
 export async function startLogLog(
   directory: string,
   build = { LocalCluster, connect },
-): Promise<Cluster & { readonly client: Client }> {
+): Promise<Cluster & { readonly client: Client; readonly addresses: readonly string[] }> {
   const basePort = await freeBasePort(nodeCount);
   const cluster = new build.LocalCluster({
     directory,
@@ -46,6 +46,7 @@ export async function startLogLog(
     await untilStatus(client, hasLeader, { timeoutMs: electionTimeoutMs, what });
     return {
       client,
+      addresses: cluster.addresses,
       prepare: (workload) => clientLoad(client, workload),
       async stop() {
         try {

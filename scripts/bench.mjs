@@ -19,6 +19,7 @@ const programs = new Map(
     pauses: 'pauses/main.js',
     peers: 'main.js',
     scale: 'scale/main.js',
+    single: 'single/main.js',
     space: 'space/main.js',
     start: 'start.js',
     streams: 'streams/main.js',

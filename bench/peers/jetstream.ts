@@ -49,6 +49,14 @@ function contender(name: ContenderName, syncInterval: SyncInterval, notes: strin
 }
 
 async function start(directory: string, syncInterval: SyncInterval): Promise<Cluster> {
+  const { log, stop } = await startJetStream(directory, syncInterval);
+  return { prepare: (workload) => peerLoad(log, workload), stop };
+}
+
+export async function startJetStream(
+  directory: string,
+  syncInterval: SyncInterval,
+): Promise<{ readonly log: JetStreamLog; readonly stop: () => Promise<void> }> {
   const plans = await planServers(directory);
   for (const plan of plans) {
     await writeFile(configOf(plan), configuration(plan, plans, syncInterval));
@@ -57,7 +65,7 @@ async function start(directory: string, syncInterval: SyncInterval): Promise<Clu
   return startServers(servers, async () => {
     const log = await eventually(servers, () => JetStreamLog.open(plans));
     return {
-      prepare: (workload) => peerLoad(log, workload),
+      log,
       stop: async () => {
         log.close();
         await killServers(servers);
