@@ -51,6 +51,19 @@ t.test('a limit of 1 MiB fails only the entries that exceed it', async (t) => {
   await client.close();
 });
 
+t.test('a named producer stores nothing after an entry that exceeds the limit', async (t) => {
+  const cluster = await EmbeddedCluster.start(t, 1);
+  const client = await cluster.client([await startProxy(t, cluster.node('n1').address)]);
+  const writer = client.writer({ producer: 'importer' });
+  await (
+    await writer.write('1')
+  ).durable;
+  for (const entry of [Buffer.alloc(2_000_000), '3']) await writer.write(entry);
+  await t.rejects(writer.close(), { code: 'BATCH_TOO_LARGE' });
+  t.equal(String((await client.writer({ producer: 'importer' }).last())?.data), '1');
+  await client.close();
+});
+
 t.test('an HTTP status at one address does not fail the client', async (t) => {
   const cluster = await EmbeddedCluster.start(t, 1);
   const client = await cluster.client([await startProxy(t), ...cluster.addresses]);
