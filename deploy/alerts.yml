@@ -285,3 +285,15 @@ groups:
             At the limit, new jobs and application keys are refused. `loglog status` shows the queues with the most jobs.
             Remove finished jobs with `queue.clean()`, and set `removeOnComplete` and `removeOnFail`.
             If most jobs are waiting, start or add workers. If it shows many application keys, give them a `ttlMs`.
+
+      - alert: LogLogCertificateExpires
+        expr: loglog_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The certificate of {{ $labels.instance }} or its CA expires in {{ $value | humanizeDuration }}'
+          description: >-
+            `loglog status` says which. Renew a node's certificate with `loglog certs node`, and
+            replace its files. A renewal does not outlast the CA: to replace that, follow "CA rotation"
+            in docs/operations/security.md. Neither needs a restart.

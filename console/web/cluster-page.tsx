@@ -159,5 +159,7 @@ function certificateText(
   nowMs: number,
 ): string {
   if (expiryMs === undefined) return commits === undefined ? absent : 'No TLS';
+  // RFC 5280 reserves the end of this year for certificates without an expiry.
+  if (new Date(expiryMs).getUTCFullYear() === 9999) return 'Does not expire';
   return expiryMs <= nowMs ? 'Expired' : `Expires in ${duration(expiryMs - nowMs)}`;
 }

@@ -8,6 +8,7 @@ import type { RequestListener, Server as HttpServer, ServerOptions } from 'node:
 import { Agent, createServer } from 'node:https';
 import type { Socket } from 'node:net';
 import type { PeerCertificate, TLSSocket } from 'node:tls';
+import { expiryOf } from '../../common/certificate-expiry.js';
 import { namesOfPeer, nodeUri, urisIn } from '../../common/certificate-names.js';
 import type { Certificates } from '../../common/certificates.js';
 import { renewCertificates, serverOptions } from '../../common/certificates.js';
@@ -46,6 +47,12 @@ export class NodeCertificates {
     const advice = `issue one with 'loglog certs node ${id} HOST'`;
     if (Date.parse(validTo) < nowMs)
       return invalid(`the certificate (--tls-cert) expired on ${validTo}; ${advice}`);
+    const { certificateExpiryMs = Infinity } = expiryOf(this.#files.content) ?? {};
+    if (certificateExpiryMs < nowMs)
+      return invalid(
+        `the CA of the certificate (--tls-cert) expired on ${new Date(certificateExpiryMs).toISOString()}; ` +
+          `create one with 'loglog certs ca ${this.#clusterName}', and issue all certificates from it`,
+      );
     const [uri, uris] = [nodeUri(this.#clusterName, id), urisIn(subjectAltName)];
     if (uris.includes(uri)) return undefined;
     const lack = `the certificate (--tls-cert) lacks the URI SAN ${uri}`;

@@ -36,6 +36,7 @@ export async function startMonitoring(
     certificates,
   );
   await resources.refresh();
+  resources.exportTo(observer.metrics);
   return {
     observer,
     resources,

@@ -1,5 +1,5 @@
 /** Disk space, certificate expiry and latency for the status of a node, which is available without `--http`. */
-import { X509Certificate } from 'node:crypto';
+import { expiryOf } from '../../common/certificate-expiry.js';
 import type { Certificates } from '../../common/certificates.js';
 import type { LiveFiles } from '../../common/live-files.js';
 import type { Metrics } from '../../common/metrics.js';
@@ -32,6 +32,14 @@ export class ResourceMonitor {
     };
   }
 
+  exportTo(metrics: Metrics): void {
+    const help = 'When the certificate of the node, or a CA in its chain, expires.';
+    metrics.gauge({ name: 'certificate_expiry_timestamp_seconds', help }, () => {
+      const { certificateExpiryMs } = this.#sampled;
+      return certificateExpiryMs === undefined ? undefined : certificateExpiryMs / 1000;
+    });
+  }
+
   /** Adds the latencies that a log reports to the totals of the node. */
   watching(metrics: Metrics): Metrics {
     const totals = new Map([
@@ -59,14 +67,14 @@ export class ResourceMonitor {
   async refresh(): Promise<void> {
     const disk = await this.#volume.space().catch(() => undefined);
     this.#certificates?.refresh();
-    const cert = this.#certificates?.content.cert;
+    const expiry = this.#certificates && expiryOf(this.#certificates.content);
     this.#sampled = {
       ...(disk !== undefined &&
         disk.totalBytes < Infinity && {
           diskFreeBytes: safe(disk.freeBytes),
           diskTotalBytes: safe(disk.totalBytes),
         }),
-      ...(cert && { certificateExpiryMs: safe(Date.parse(new X509Certificate(cert).validTo)) }),
+      ...(expiry && { ...expiry, certificateExpiryMs: safe(expiry.certificateExpiryMs) }),
     };
     // This does not restart a timer that was cleared.
     this.#timer.refresh();

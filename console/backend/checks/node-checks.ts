@@ -12,6 +12,7 @@ const freeFractionMin = 0.1;
 const freeBytesMin = 20 * 2 ** 30;
 
 const certificateRemedy = 'replace its certificate files, which needs no restart';
+const caRemedy = 'rotate the CA, which needs no restart';
 
 /** Why nodes do not count toward a quorum. */
 export function stateFindings({ nodes, leader }: ClusterStatus): Finding[] {
@@ -53,6 +54,7 @@ export function nodeFindings(node: ClusterStatus['nodes'][number], nowMs: number
     diskFreeBytes = Infinity,
     diskTotalBytes = 0,
     certificateExpiryMs = Infinity,
+    expiresWithCa = false,
   } = resources ?? {};
   const findings: Finding[] = [];
   const add = (kind: Finding['kind'], text: string): void => void findings.push({ kind, text });
@@ -65,13 +67,11 @@ export function nodeFindings(node: ClusterStatus['nodes'][number], nowMs: number
       `${id} has ${formatSize(diskFreeBytes)} of free disk space; delete data or add disk space`,
     );
   const validMs = certificateExpiryMs - nowMs;
-  if (validMs <= 0)
-    add('certificateExpired', `the certificate of ${id} has expired; ${certificateRemedy}`);
+  const subject = `the ${expiresWithCa ? 'CA ' : ''}certificate of ${id}`;
+  const remedy = expiresWithCa ? caRemedy : certificateRemedy;
+  if (validMs <= 0) add('certificateExpired', `${subject} has expired; ${remedy}`);
   else if (validMs < certificateMsMin)
-    add(
-      'certificateExpiring',
-      `the certificate of ${id} expires in ${formatElapsed(validMs)}; ${certificateRemedy}`,
-    );
+    add('certificateExpiring', `${subject} expires in ${formatElapsed(validMs)}; ${remedy}`);
   if (node.addressProblem !== undefined && node.fault?.kind !== 'unreachable')
     add('addressUnreached', `${id} avoids leadership: ${node.addressProblem}`);
   if (node.electionProblem !== undefined && node.votes && admitted)

@@ -13,12 +13,13 @@ import { parseHostPort } from '../../../server/settings/host-port.js';
 import { until, untilCommand } from '../../support/embedded-cluster.js';
 import { atQuickSize, sized } from '../../support/sizes.js';
 import { open, Proxy } from '../../system/nemesis/proxy.js';
-import { get } from '../../server/observe/metrics.js';
+import { get, valuesOf } from '../../server/observe/metrics.js';
 import { readText } from '../../project/repository.js';
 import { drain, failOn } from '../../streams/failed-groups.js';
 import { codeOf } from '../../streams/simulated-streams.js';
 import { Deployment } from './deployment.js';
 import { freesJobKeys } from './job-site.js';
+import { issueAll, planWithTls } from './tls-deployment.js';
 
 interface Rule {
   readonly alert: string;
@@ -466,6 +467,30 @@ const remedies: Readonly<Record<string, Remedy>> = {
       await untilMetric(site, site.ids, metric, (value) => value === Number(id !== 'n3'));
     }
     await site.healthy();
+  },
+
+  async LogLogCertificateExpires(t) {
+    const site = await planWithTls(t, 1);
+    await site.run(`rm -r certs; loglog certs ca orders --days 5; ${issueAll(site)}`);
+    await site.start('n1');
+    const url = `https://${site.node('n1').httpAddress}/metrics`;
+    const scrape = `curl -sS --noproxy '*' --cacert certs/ca.pem --cert certs/app.pem --key certs/app-key.pem ${url}`;
+    const daysLeft = async (): Promise<number> => {
+      const series = valuesOf(
+        await site.run(scrape),
+        'loglog_certificate_expiry_timestamp_seconds',
+      );
+      return Math.round((Number(series.get('')) - Date.now() / 1000) / 86_400);
+    };
+    t.equal(await daysLeft(), 5, 'the certificate is valid for years, but its CA is not');
+    t.match(
+      await site.run('loglog status'),
+      /^note: the CA certificate of n1 expires in .*rotate/m,
+    );
+    await site.run(`loglog certs ca orders --directory new; ${issueAll(site, '--directory new')}`);
+    await site.run('cat new/ca.pem >> certs/ca.pem; cp new/n1*.pem new/app*.pem certs/');
+    await untilCommand('the new chain', async () => (await daysLeft()) > 14);
+    t.notMatch(await site.run('loglog status'), /expires/, 'the old CA is only trusted');
   },
 
   async LogLogDiskLosesData(t, metric) {

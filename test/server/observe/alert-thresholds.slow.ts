@@ -1,5 +1,5 @@
 /**
- * `promtool` evaluates the alerts on space, missed data and job keys over synthetic series, on its own clock. It is skipped on
+ * `promtool` evaluates the alerts on space, missed data, job keys and certificates over synthetic series, on its own clock. It is skipped on
  * machines without that program.
  */
 import { spawnSync } from 'node:child_process';
@@ -45,6 +45,9 @@ const series = [
   // Data is missed in the tenth minute.
   { series: 'loglog_group_missed_bytes_total{job="missing",group="g"}', values: '0+0x9 500+0x170' },
   constant('loglog_job_keys_used_ratio{job="few"}', keysWarningShare - 0.01),
+  // The clock of promtool starts in 1970. This certificate has 14 days left after an hour.
+  constant('loglog_certificate_expiry_timestamp_seconds{job="old"}', 14 * 86_400 + 3600),
+  constant('loglog_certificate_expiry_timestamp_seconds{job="secret"}', 253_402_300_799),
   // Both nodes report the same store, which is cleaned after half an hour.
   ...['n1', 'n2'].map((instance) => ({
     series: `loglog_job_keys_used_ratio{job="many",instance="${instance}"}`,
@@ -56,16 +59,17 @@ const low = '{alertname="LogLogSpareSpaceLow",job="low"}';
 const held = '{alertname="LogLogSpaceHeld",job="held"}';
 const missing = '{alertname="LogLogGroupMissesData",job="missing"}';
 const keys = '{alertname="LogLogJobKeysHigh",job="many"}';
+const expiring = '{alertname="LogLogCertificateExpires",job="old"}';
 const firingByMinute = {
   4: [],
   6: [low, keys],
   11: [low, missing, keys],
   59: [low, missing],
-  72: [low, held],
+  72: [low, held, expiring],
 };
 
 t.test(
-  'the alerts on space, missed data and job keys fire at their thresholds',
+  'the alerts on space, missed data, job keys and certificates fire at their thresholds',
   { skip },
   async (t) => {
     const expectations = Object.entries(firingByMinute).map(([minute, alerts]) => ({
