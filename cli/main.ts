@@ -5,6 +5,7 @@ import { LogLogError } from '../proto/errors.js';
 import { packageVersion } from '../proto/generated.js';
 import { examples } from './shared/command-options.js';
 import { addDataOption } from './shared/data-option.js';
+import { exitOnSignalsIfFirst } from './shared/first-process.js';
 import { addIdentityOptions } from './shared/identity-options.js';
 import { exitCodeOf, exitCodes, reportError, warn } from './shared/output.js';
 import { tuneV8 } from './shared/v8.js';
@@ -137,6 +138,7 @@ function usageError({ code, message }: CommanderError): LogLogError {
 }
 
 tuneV8();
+exitOnSignalsIfFirst();
 unsetBlankVariables(process.env);
 // Ends the process even if a socket or timer is still open.
 process.exit(await main(process.argv.slice(2)));

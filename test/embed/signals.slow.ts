@@ -59,3 +59,19 @@ t.test('a second Ctrl-C aborts the jobs', async (t) => {
   await using instance = await open({ directory });
   t.has(await instance.streams.groups.list(), [{ pendingBytes: 2, leased: 0, retrying: 0 }]);
 });
+
+t.test('a signal during open applies to the instance', async (t) => {
+  const source = `
+    import { open } from '${new URL('../../index.js', import.meta.url).href}';
+    process.once('SIGTERM', () => {});
+    const opening = open({ directory: process.argv[1] });
+    process.kill(process.pid, 'SIGTERM');
+    const { keys, streams } = await opening;
+    await streams.consume('g', { prefix: 'jobs' }, () => {});
+    await keys.set('last', 'write');`;
+  const directory = await temporaryDirectory(t);
+  const args = ['--input-type=module', '--eval', source, directory];
+  t.same(await once(owned(t, spawn(process.execPath, args)), 'exit'), [0, null]);
+  await using instance = await open({ directory });
+  t.has(await instance.keys.get('last'), { value: 'write' });
+});
