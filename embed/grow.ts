@@ -9,6 +9,9 @@ import type { NodeStatus } from '../proto/service.js';
 
 const retryMs = 1000;
 
+/** The containers of one deployment can start this far apart. */
+const warningDelayMs = 30_000;
+
 type Peers = Readonly<Record<string, string>>;
 
 export interface GrowingNode {
@@ -67,6 +70,7 @@ export async function growFromOne(
   logger: Logger,
   signal: AbortSignal,
 ): Promise<void> {
+  const warningMs = systemClock.monotonicMs() + warningDelayMs;
   while (Object.keys(peers).length > 1 && !signal.aborted) {
     try {
       const voters = (await node.status()).nodes.filter(({ votes }) => votes);
@@ -75,7 +79,11 @@ export async function growFromOne(
     } catch (error) {
       if (signal.aborted) return;
       const { code, message: reason } = asLogLogError(error);
-      logger.warn({ code, reason }, 'cannot grow the cluster yet; start the other nodes in peers');
+      const level = systemClock.monotonicMs() < warningMs ? 'info' : 'warn';
+      logger[level](
+        { code, reason },
+        'cannot grow the cluster yet; start the other nodes in peers',
+      );
       await sleep(systemClock, retryMs, signal).catch(() => undefined);
     }
   }

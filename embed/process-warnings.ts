@@ -1,4 +1,5 @@
 /** The logger of an embedded node that was given none: problems become process warnings, once per cause. Workers limit their own rate. */
+import type { Clock, Timer } from '../common/clock.js';
 import type { Logger } from '../common/logger.js';
 import { kindOf } from '../common/logger.js';
 import { printable } from '../common/printable.js';
@@ -10,7 +11,7 @@ const startMsUsual = 5000;
 
 const causesMax = 1000;
 
-export function processWarnings(): Logger & { started(): void } {
+export function processWarnings(clock: Clock = systemClock): Logger & { started(): void } {
   const causes = new Set<string>();
   const warn = (fields: object, message: string): void => {
     if (kindOf(fields) === 'workerFailure')
@@ -21,20 +22,56 @@ export function processWarnings(): Logger & { started(): void } {
     causes.add(cause);
     process.emitWarning(message, { type: 'LogLogWarning', detail: detailOf(fields) });
   };
-  let obstacle: [fields: object, message: string] | undefined;
-  let timer: ReturnType<typeof systemClock.after> | undefined;
+  let isExplained = false;
+  const waits = new StartWaits(clock, (fields, message) => {
+    if (kindOf(fields) === 'waiting') return warn(fields, message);
+    // Nodes are started one after the other, so this is no warning. A silent wait would look like a hang.
+    if (!isExplained) console.error('LogLog is %s (%s)', message, detailOf(fields));
+    isExplained = true;
+  });
   return {
     debug() {},
     info(fields, message) {
-      if (kindOf(fields) === 'started') timer?.cancel();
-      if (kindOf(fields) !== 'waiting') return;
-      obstacle = [fields, message];
-      timer ??= systemClock.after(startMsUsual, () => obstacle && warn(...obstacle));
+      const kind = kindOf(fields);
+      if (kind === 'started') waits.end();
+      if (kind === 'waiting' || kind === 'waitingForStart') waits.note(fields, message);
     },
     warn,
     error: warn,
-    started: () => timer?.cancel(),
+    started: () => waits.end(),
   };
+}
+
+type Report = (fields: object, message: string) => void;
+
+/** Reports the latest obstacle to the start once its kind has lasted. A host that restarts is silent for a moment. */
+class StartWaits {
+  readonly #clock: Clock;
+  readonly #report: Report;
+  #obstacle: Parameters<Report> | undefined;
+  #timer: Timer | undefined;
+  #hasEnded = false;
+
+  constructor(clock: Clock, report: Report) {
+    this.#clock = clock;
+    this.#report = report;
+  }
+
+  note(fields: object, message: string): void {
+    const previous = this.#obstacle?.[0];
+    this.#obstacle = [fields, message];
+    if (previous !== undefined && (this.#hasEnded || kindOf(previous) === kindOf(fields))) return;
+    this.#timer?.cancel();
+    this.#timer = this.#clock.after(
+      startMsUsual,
+      () => this.#obstacle && this.#report(...this.#obstacle),
+    );
+  }
+
+  end(): void {
+    this.#hasEnded = true;
+    this.#timer?.cancel();
+  }
 }
 
 /** `reason` describes `err`, which can be any value. Stack lines are indented, so that a message cannot forge a warning. */

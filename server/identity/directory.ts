@@ -256,12 +256,14 @@ async function replace(
   disk: Disk,
   settings: LogSettings,
   { random }: DirectoryEnvironment,
-  { cluster }: Membership,
+  { cluster, isNewcomer }: Membership,
   reason: string,
 ): Promise<Opened> {
   const { directory, id: nodeId } = settings;
   const identity = { ...cluster, nodeId, incarnation: drawIncarnation(random) };
-  warnOfRejoin(settings, identity.incarnation, reason);
+  if (isNewcomer && reason === emptyDirectory && settings.name === undefined)
+    settings.logger.info({ directory }, 'joining the cluster as a new node');
+  else warnOfRejoin(settings, identity.incarnation, reason);
   const found = await valueOrCorruption(HardState.open(disk, directory));
   const hardState =
     found instanceof LogLogError ? await HardState.create(disk, directory, noPromises) : found;

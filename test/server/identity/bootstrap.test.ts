@@ -1,7 +1,7 @@
 /** What a node without an identity tells its operator while it waits, and when it stops waiting. */
 import t from 'tap';
 import { systemClock } from '../../../common/system.js';
-import { quiet } from '../../../common/logger.js';
+import { kindOf, quiet } from '../../../common/logger.js';
 import type { ClusterAnswer, Membership } from '../../../server/identity/bootstrap.js';
 import { bootstrap } from '../../../server/identity/bootstrap.js';
 import { someIdentity } from './identity-fixture.js';
@@ -27,7 +27,9 @@ async function run(
   diskId: string | null = 'a0'.repeat(16),
 ) {
   const waits: string[] = [];
+  const kinds: unknown[] = [];
   const info = (fields: object, message: string) => {
+    kinds.push(kindOf(fields));
     waits.push(`${message}: ${(fields as { waitingFor: string }).waitingFor}`);
   };
   let asked = 0;
@@ -49,12 +51,12 @@ async function run(
       },
     },
   });
-  return { waits, membership };
+  return { waits, kinds, membership };
 }
 
 t.test('a node tells for whom it waits, and why, each time that it changes', async (t) => {
   const refused = 'connect ECONNREFUSED 10.0.0.2:7601';
-  const { waits, membership } = await run([
+  const { waits, kinds, membership } = await run([
     [refused, 'no reply within 1000 ms'],
     [refused, 'no reply within 1000 ms'],
     [refused, founding('c')],
@@ -68,6 +70,7 @@ t.test('a node tells for whom it waits, and why, each time that it changes', asy
     `${what}: b: ${refused}`,
     `${what}: b: it has not discovered every node yet`,
   ]);
+  t.same(kinds, ['waiting', 'waitingForStart', 'waitingForStart'], 'silence may be a firewall');
   t.match(membership, { as: 'founder', cluster: { clusterId: /^[0-9a-f]{64}$/, founders } });
 });
 
@@ -108,3 +111,17 @@ t.test('a node that has lost its identity waits for a member and founds nothing'
   t.match(waits, [/^waiting for a member of the cluster to join: b: /]);
   t.match(membership, { as: 'replaced', cluster: { clusterId: someIdentity.clusterId } });
 });
+
+t.test(
+  'a node that the cluster does not list is new, and any other has lost its disk',
+  async (t) => {
+    const isNewcomer = async (changes: Partial<ClusterAnswer>): Promise<boolean> => {
+      const { membership } = await run([[member('b', changes), 'absent']], 'ff'.repeat(16));
+      t.equal(membership.as, 'replaced', 'neither votes at once');
+      return membership.isNewcomer === true;
+    };
+    t.equal(await isNewcomer({ members: ['b'], currentMembers: ['b'] }), true);
+    t.equal(await isNewcomer({ members: ['b'], currentMembers: ['a', 'b', 'c'] }), false);
+    t.equal(await isNewcomer({}), false);
+  },
+);
