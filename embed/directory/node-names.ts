@@ -2,7 +2,7 @@
 import { LogLogError } from '../../proto/errors.js';
 import type { NodeStatus } from '../../proto/service.js';
 import type { Disk } from '../../server/disk/disk.js';
-import { restoreAdvice } from '../../server/identity/directory.js';
+import { keepingId, keepingName, restoreAdvice } from '../../server/identity/directory.js';
 import { loadIdentity } from '../../server/identity/identity.js';
 import type { Plan } from './plan.js';
 import { nodeOptionsOf } from './plan.js';
@@ -22,11 +22,11 @@ export async function withStoredNames(plan: Plan, disk: Disk): Promise<Plan> {
   const { id = names.id, clusterName } = nodeOptionsOf({ directory, options });
   const advice = `${nameAdvice}${restoreAdvice(stored, { id, clusterName }) || strayAdvice(options)}`;
   if (id !== names.id) {
-    const message = `data directory ${directory} belongs to node ${names.id}, but this is ${id}; ${advice}`;
+    const message = `data directory ${directory} belongs to node ${names.id}, but this is ${id}; ${keepingId(stored)}; ${advice}`;
     throw new LogLogError('WRONG_NODE', message);
   }
   if (clusterName !== names.clusterName) {
-    const message = `data directory ${directory} belongs to cluster ${names.clusterName}, but this is a node of ${clusterName}; ${advice}`;
+    const message = `data directory ${directory} belongs to cluster ${names.clusterName}, but this is a node of ${clusterName}; ${keepingName(stored)}; ${advice}`;
     throw new LogLogError('WRONG_CLUSTER', message);
   }
   return { ...plan, options };

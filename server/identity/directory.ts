@@ -375,17 +375,26 @@ function checkIdentity(found: Identity, settings: LogSettings): void {
     throw new LogLogError(
       'WRONG_NODE',
       `data directory ${directory} belongs to node ${found.nodeId}, but this is ${id}; ` +
-        `check --id and --data${restoreAdvice(found, settings)}`,
+        `check --id and --data; ${keepingId(found)}${restoreAdvice(found, settings)}`,
     );
   }
   if (found.clusterName !== clusterName) {
     throw new LogLogError(
       'WRONG_CLUSTER',
       `data directory ${directory} belongs to cluster ${found.clusterName}, but this is a node of ` +
-        `${clusterName}; check --cluster-name and --data${restoreAdvice(found, settings)}`,
+        `${clusterName}; check --cluster-name and --data; ${keepingName(found)}${restoreAdvice(found, settings)}`,
     );
   }
   checkCluster(found, settings, `the cluster in ${directory}`);
+}
+
+/** The directory may be the only copy, so this precedes any advice to move it aside. */
+export function keepingId({ nodeId }: Identity): string {
+  return `to keep its data, run as ${nodeId}: set LOGLOG_ID=${nodeId}, and list this host as ${nodeId} if there are peers`;
+}
+
+export function keepingName({ clusterName }: Identity): string {
+  return `to keep its data, set LOGLOG_CLUSTER_NAME=${clusterName}`;
 }
 
 /** `loglog restore` takes the names from the backup by default. Empty unless the cluster was restored or recovered. */

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import t from 'tap';
 import { quiet } from '../../common/logger.js';
 import { salvage } from '../../embed/salvage.js';
-import { Machine, open } from '../../index.js';
+import { Machine, Node, open } from '../../index.js';
 import { StoreFailure } from '../../machine/failures.js';
 import { toDiskError } from '../../server/disk/system-errors.js';
 import { temporaryDirectory } from '../support/temporary.js';
@@ -87,4 +87,23 @@ t.test('files of another user are not blamed on the disk', async (t) => {
     new Error('attempt to write a readonly database'),
   ])
     t.match(new StoreFailure(cause).message, /chown/);
+});
+
+t.test('under another name, the first advice keeps the data', async (t) => {
+  const parent = await temporaryDirectory(t);
+  const options = { thread: false, logger: quiet, directory: join(parent, 'data') };
+  const first = await start(options.directory);
+  await first.keys.set('kept', 1);
+  await first.close();
+  const pods = { 'app-0': '127.0.0.1:1', 'app-1': '127.0.0.1:2', 'app-2': '127.0.0.1:3' };
+  const asPod = { ...options, id: 'app-0', peers: pods };
+  const keepsId = { code: 'WRONG_NODE', message: /^(?:(?!aside).)*to keep its data.*LOGLOG_ID=n1/ };
+  await t.rejects(open({ ...asPod, handleSignals: false }), keepsId);
+  await t.rejects(Node.start({ ...names, ...asPod }), keepsId);
+  const renamed = { ...options, ...names, clusterName: 'shop' };
+  const keepsName = { code: 'WRONG_CLUSTER', message: /keep its data.*LOGLOG_CLUSTER_NAME=loglog/ };
+  await t.rejects(open({ ...renamed, handleSignals: false }), keepsName);
+  await t.rejects(Node.start(renamed), keepsName);
+  await using kept = await open({ ...options, ...names, handleSignals: false });
+  t.has(await kept.keys.get('kept'), { value: 1 });
 });
