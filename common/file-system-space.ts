@@ -7,8 +7,10 @@ const commonUnitBytes = 4096;
 
 const statMsMax = 5000;
 
+const overlayType = 0x794c7630;
+
 /** Linux `f_type` of ext4, XFS, tmpfs and overlayfs. Other file systems may report made-up numbers of inodes. */
-const typesWithInodes: ReadonlySet<number> = new Set([0xef53, 0x58465342, 0x01021994, 0x794c7630]);
+const typesWithInodes: ReadonlySet<number> = new Set([0xef53, 0x58465342, 0x01021994, overlayType]);
 
 /** With fewer free inodes, each counts as one table of a store, so the volume fills up as they run out. */
 const ampleInodesMin = 256;
@@ -44,6 +46,14 @@ export async function spaceOf(directory: string): Promise<Space> {
     units.set(directory, unit);
     return unit;
   });
+}
+
+/** Whether the directory is on overlayfs, as all files of a container are that no volume holds. */
+export function isOnOverlay(directory: string): Promise<boolean> {
+  return statfs(directory).then(
+    ({ type }) => type === overlayType,
+    () => false,
+  );
 }
 
 /**

@@ -68,7 +68,7 @@ export async function startInstance(
       // A deployment may remove or redirect a symbolic link while the process runs.
       const directory = realPathOf(temporary?.directory ?? backend.directory);
       await loadTracing();
-      const attachment = await attach({ ...backend, directory }, logger);
+      const attachment = await attach({ ...backend, directory, isTemporary }, logger);
       cleanup.add(() => node?.stop() ?? attachment.close());
       attached = { directory, attachment };
       node = await Node[internal](attachment, logger);

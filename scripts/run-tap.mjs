@@ -66,7 +66,9 @@ export function ownProcess(file) {
  */
 function inheritedVariables() {
   const harmful = /^(LOGLOG_|TAP_(GREP|ONLY|INVERT)$|NODE_USE_ENV_PROXY$)/;
-  return Object.fromEntries(Object.entries(process.env).filter(([name]) => !harmful.test(name)));
+  const kept = Object.entries(process.env).filter(([name]) => !harmful.test(name));
+  // In a container, every node would warn that its temporary directory is not on a volume; see common/disposable-data.ts.
+  return { ...Object.fromEntries(kept), _LOGLOG_DISPOSABLE: 'true' };
 }
 
 /** About a tenth of the CPU share of this process. The lowest priority would starve on a host with other work. */

@@ -7,6 +7,7 @@ import { basename, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import type { Client, ClusterStatus } from '../../index.js';
+import { disposableVariable } from '../../common/disposable-data.js';
 import { parseProviderVariable } from '../../common/parse/provider-variables.js';
 import { connect } from '../../client/connect.js';
 import { assert, LogLogError } from '../../proto/errors.js';
@@ -177,7 +178,7 @@ export class NodeProcess extends Subprocess {
   ) {
     // If this process is killed, the IPC channel closes and the node stops.
     super(process.execPath, [program, ...args], {
-      env: withoutSettings(process.env),
+      env: { ...withoutSettings(process.env), [disposableVariable]: 'true' },
       log,
       ipc: true,
     });

@@ -26,6 +26,7 @@ export interface DirectorySettings {
   readonly options: SharedOptions;
   readonly isExclusive: boolean;
   readonly hasThread: boolean;
+  readonly isTemporary?: boolean;
 }
 
 /** Leaves nothing open if it fails. */
@@ -48,8 +49,10 @@ async function openAttachment(settings: DirectorySettings, logger: Logger): Prom
     release: packageVersion,
     hold: new SystemHold(settings.directory),
     connect: () => linkTo(settings.directory),
-    contend: (plan) =>
-      (settings.hasThread && canStartWorker(logger) ? inWorker : inThisThread)(plan, logger),
+    contend(plan) {
+      const run = settings.hasThread && canStartWorker(logger) ? inWorker : inThisThread;
+      return run({ ...plan, isTemporary: settings.isTemporary === true }, logger);
+    },
     async checkCluster({ node: { id, clusterId }, options: { clusterName } }) {
       const { checkNamedCluster } = await import('../../server/node/named-cluster.js');
       const options = {

@@ -14,6 +14,8 @@ export interface Plan {
   readonly contentsId?: string | undefined;
   /** Unset if the application's thread has a release before 0.10.0, and has loaded this one after a reinstallation. */
   readonly canYield?: boolean;
+  /** The option `temporary` of `open`. */
+  readonly isTemporary?: boolean;
   /** See stopped.ts. */
   readonly isCommand?: boolean;
   /**

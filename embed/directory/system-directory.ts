@@ -7,6 +7,7 @@ import { preserveOwner } from '../../common/file-owner.js';
 import { systemCodeOf } from '../../common/system-codes.js';
 import { systemClock } from '../../common/system.js';
 import { packageVersion } from '../../proto/generated.js';
+import { makeDataDirectory } from '../../server/disk/directory-advice.js';
 import type { DirectoryLock } from '../../server/disk/disk.js';
 import { systemDisk } from '../../server/disk/system-disk.js';
 import type { DirectorySystem } from './contender.js';
@@ -21,7 +22,7 @@ export function systemDirectory(plan: Plan): DirectorySystem {
     identity: { pid: process.pid, release: packageVersion },
     async lock() {
       const mayCreate = (kind === 'first' || kind === 'exclusive') && plan.isCommand !== true;
-      if (mayCreate) await systemDisk.makeDirectory(directory);
+      if (mayCreate) await makeDataDirectory(systemDisk, directory);
       else await checkNotDeleted(directory);
       const lock = await systemDisk.lock(directory);
       // The files may have been replaced since this process last saw them, or be in the middle of that.

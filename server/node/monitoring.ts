@@ -1,14 +1,16 @@
 /** What a node reports about itself: metrics, probes and the process part of its status. */
+import { disposableVariable } from '../../common/disposable-data.js';
+import { isOnOverlay } from '../../common/file-system-space.js';
 import { systemClock } from '../../common/system.js';
 import { Volume } from '../../common/volume.js';
 import { packageVersion } from '../../proto/generated.js';
 import type { Access } from '../access/access.js';
 import type { ProcessStatus } from '../replica/node-service.js';
 import { ResourceMonitor } from '../observe/node-resources.js';
-import type { ListenAddress } from '../../common/listen.js';
 import type { Observer, ObserverOptions } from '../observe/observer.js';
 import { noObserver } from '../observe/observer.js';
 import type { NodeSettings } from '../settings/options.js';
+import { whenNameResolves } from './own-addresses.js';
 import type { Security } from './security.js';
 
 export interface Monitoring {
@@ -21,10 +23,11 @@ export interface Monitoring {
 }
 
 export async function startMonitoring(
-  { id, http, directory, volumeBytes, logger }: NodeSettings,
+  settings: NodeSettings,
   { access, certificates }: Security,
 ): Promise<Monitoring> {
-  const observer = await startObserver(http, {
+  const { id, directory, volumeBytes, logger } = settings;
+  const observer = await startObserver(settings, {
     nodeId: id,
     certificates,
     checkObserver: (request) => access.checkObserver(request),
@@ -37,6 +40,7 @@ export async function startMonitoring(
   );
   await resources.refresh();
   resources.exportTo(observer.metrics);
+  const lacksVolume = await checkVolume(settings);
   return {
     observer,
     resources,
@@ -49,7 +53,7 @@ export async function startMonitoring(
         residentBytes: process.memoryUsage.rss(),
         cpuMicros: user + system,
         peerBytesSent,
-        resources: resources.current,
+        resources: { ...resources.current, ...(lacksVolume && { lacksVolume }) },
       };
     },
     close() {
@@ -59,15 +63,24 @@ export async function startMonitoring(
   };
 }
 
+/** Warns and returns true if the data would be lost with its container. */
+async function checkVolume({ directory, isTemporary, logger }: NodeSettings): Promise<boolean> {
+  if (isTemporary || process.env[disposableVariable] !== undefined) return false;
+  if (!(await isOnOverlay(directory))) return false;
+  logger.warn(
+    { directory },
+    'the data directory is not on a volume, and is lost when its container is replaced; mount a volume there',
+  );
+  return true;
+}
+
 /** Throws ADDRESS_IN_USE or CONFIG_INVALID when it cannot listen. */
-async function startObserver(
-  at: ListenAddress | undefined,
-  options: ObserverOptions,
-): Promise<Observer> {
+async function startObserver(settings: NodeSettings, options: ObserverOptions): Promise<Observer> {
+  const { http: at } = settings;
   if (at === undefined) return noObserver;
   // It takes longer to load than most of the node.
   const { HttpObserver } = await import('../observe/http-observer.js');
   const observer = new HttpObserver(options);
-  await observer.listen(at);
+  await whenNameResolves(settings, systemClock, () => observer.listen(at));
   return observer;
 }

@@ -1,9 +1,42 @@
-/** Chooses the client port of a member, and explains addresses that the other hosts cannot reach. */
+/** Chooses the client port of a member, waits for its host name, and explains addresses that the other hosts cannot reach. */
+import type { Clock } from '../../common/clock.js';
+import { withKind } from '../../common/logger.js';
 import { isLoopback, splitAddress } from '../../common/parse/address.js';
 import { systemCodeOf } from '../../common/system-codes.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
 import type { HostPort } from '../settings/host-port.js';
 import type { NodeSettings } from '../settings/options.js';
+
+/** An orchestrator publishes a name within seconds, but a resolver may have cached its absence for longer. */
+const nameWaitMsMax = 120_000;
+const nameRetryMs = 500;
+
+const unresolvedCodes = ['ENOTFOUND', 'EAI_AGAIN'];
+
+/** Repeats `bind` while the host name of a member does not resolve, as in a container that has just been started. */
+export async function whenNameResolves<Bound>(
+  { members, isTakeover, logger }: Pick<NodeSettings, 'members' | 'isTakeover' | 'logger'>,
+  clock: Clock,
+  bind: () => Promise<Bound>,
+): Promise<Bound> {
+  if (members.length === 1 || isTakeover) return bind();
+  const endMs = clock.monotonicMs() + nameWaitMsMax;
+  for (let isReported = false; ; isReported = true) {
+    try {
+      return await bind();
+    } catch (error) {
+      const { cause, message: reason } = asLogLogError(error);
+      if (!unresolvedCodes.includes(systemCodeOf(cause)) || clock.monotonicMs() >= endMs)
+        throw error;
+      if (!isReported)
+        logger.info(
+          withKind('waiting', { reason }),
+          'waiting for the host name of this node to resolve; if it never does here, listen on all interfaces, as with LOGLOG_PEER_LISTEN',
+        );
+    }
+    await new Promise<void>((resolve) => clock.after(nameRetryMs, resolve));
+  }
+}
 
 /** Binds the preferred client port if the node has one and it is available, and `listen` otherwise. */
 export async function bindClientPort<Server>(
@@ -23,13 +56,22 @@ export async function bindClientPort<Server>(
   }
 }
 
-/** The ID selects the node's address in `peers`, so a wrong ID makes it bind the address of another node. */
-export function withIdAdvice({ id, peers }: NodeSettings, error: unknown): unknown {
+/**
+ * The ID selects the node's address in `peers`, so a wrong ID makes it bind the address of another node. Behind NAT, the
+ * right address is not local either.
+ */
+export function withPeerPortAdvice(
+  { id, peers, peerListen }: NodeSettings,
+  error: unknown,
+): unknown {
   const { code, message, cause } = asLogLogError(error);
-  if (peers.size < 2 || !['EADDRNOTAVAIL', 'EADDRINUSE'].includes(systemCodeOf(cause)))
-    return error;
-  const advice = `this process runs as node ${id}; give each node its own id (--id, LOGLOG_ID)`;
-  return new LogLogError(code, `${message}; ${advice}`, { cause });
+  const isRemote = ['EADDRNOTAVAIL', ...unresolvedCodes].includes(systemCodeOf(cause));
+  if (peers.size < 2 || (!isRemote && code !== 'ADDRESS_IN_USE')) return error;
+  const idAdvice = 'give each node its own id (--id, LOGLOG_ID)';
+  const advice = isRemote
+    ? `if that address leads here from outside, as a published port of a container does, set LOGLOG_PEER_LISTEN=[::]:${peerListen?.port} (--peer-listen); otherwise ${idAdvice}`
+    : idAdvice;
+  return new LogLogError(code, `${message}; this process runs as node ${id}; ${advice}`, { cause });
 }
 
 /** Debian and Ubuntu map the host's own name to 127.0.1.1. `bound` is the address of the listening socket. */

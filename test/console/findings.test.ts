@@ -111,6 +111,7 @@ t.test('each threshold has its finding', async (t) => {
     lowDiskSpace: onNode({ resources: { diskFreeBytes: 9, diskTotalBytes: 100 } }),
     certificateExpired: onNode({ resources: { certificateExpiryMs: 999 } }),
     certificateExpiring: onNode({ resources: { certificateExpiryMs: 86_400_000 } }),
+    noVolume: onNode({ resources: { lacksVolume: true } }),
     notAdmitted: onNode({ admitted: false }),
     rejoining: onNode({ joiningReplicas: 1 }),
     slowLinks: onNode({ slowLinks: true }),

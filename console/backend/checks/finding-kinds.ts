@@ -57,6 +57,7 @@ export const findingKinds = {
 
   archiveBehind: notice('Archive is behind', archive),
   lowDiskSpace: notice('Low disk space', diskFull),
+  noVolume: notice('Data is not on a volume', 'troubleshooting.md#missing-volume'),
   lowSpareSpace: notice('Low spare disk space', spareSpace),
   keyLimitNear: notice('Key limit is near', keyLimit),
   certificateExpiring: notice('Certificate expires soon', certificates),

@@ -66,6 +66,11 @@ export function nodeFindings(node: ClusterStatus['nodes'][number], nowMs: number
       'lowDiskSpace',
       `${id} has ${formatSize(diskFreeBytes)} of free disk space; delete data or add disk space`,
     );
+  if (resources?.lacksVolume === true)
+    add(
+      'noVolume',
+      `${id} loses its data when its container is replaced; move the data directory to a volume`,
+    );
   const validMs = certificateExpiryMs - nowMs;
   const subject = `the ${expiresWithCa ? 'CA ' : ''}certificate of ${id}`;
   const remedy = expiresWithCa ? caRemedy : certificateRemedy;
