@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import t from 'tap';
 import { open } from '../../index.js';
-import { HostProcess, until } from '../support/host-process.js';
+import { HostProcess, until, writeRecipe } from '../support/host-process.js';
 import { createProject, eventOf, sentIn } from './mailer-project.js';
 
 t.setTimeout(300_000);
@@ -25,4 +25,21 @@ t.test('SIGTERM ends the loop after its current entry, and nothing is repeated',
   }
   const sent = sentIn(project).map(({ number }) => number);
   t.same(sent, numbers.slice(0, sent.length));
+});
+
+t.test('the standby of the guide ends at SIGTERM, and another one takes over', async (t) => {
+  const project = await createProject(t);
+  await writeRecipe('Standby processes', project, 'docs/guide/locks.md');
+  const start = async (state: string): Promise<HostProcess> => {
+    const replica = new HostProcess(t, project, [process.execPath, 'standby.mjs']);
+    await until(state, () => replica.output.includes(state));
+    return replica;
+  };
+  const holder = await start('active');
+  const [stopped, successor] = await Promise.all([start('standing by'), start('standing by')]);
+  // Without the abort, its request would reject with CLOSED after 20 s.
+  t.same([await stopped.stop(), stopped.output], [0, 'standing by\n']);
+  t.equal(await holder.stop(), 0);
+  await until('the takeover', () => successor.output.includes('active'));
+  t.equal(await successor.stop(), 0);
 });

@@ -119,6 +119,7 @@ export const uses: Readonly<Record<string, Recipe['use']>> = {
   'stores.md: rate-limit.mjs': page(/^200 hello\n$/),
   'stores.md: throttler.mts': page(/^200 hello\n$/),
   'stores.md: cache.mjs': { kind: 'script', output: '1.08\n' },
+  'locks.md: standby.mjs': excluded('needs a second process; embed/consumers.slow.ts runs it'),
   'log.md: deposit.mjs': { kind: 'script', output: '' },
   'log.md: balances.mjs': excluded(
     'needs the events of deposit.mjs; manual/tutorial.slow.ts runs both',
