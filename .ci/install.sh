@@ -59,6 +59,7 @@ need() {
   for name in "$@"; do
     case $name in
       browser) step install_debian chromium:chromium nginx:nginx-light ;;
+      compose) step install_conda docker-compose docker-compose ;;
       go) step install_conda go go ;;
       kubernetes) step install_conda kube-apiserver kubernetes-server kubernetes-client etcd ;;
       network) step install_debian ip:iproute2 nft:nftables curl:curl mkfs.ext4:e2fsprogs ;;

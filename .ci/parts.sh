@@ -43,7 +43,7 @@ declare -A needs=(
   [compat]='network s3'
   [frameworks]='browser'
   [libraries]='browser postgres redis'
-  [platforms]='go kubernetes systemd wine'
+  [platforms]='compose go kubernetes systemd wine'
   [pm2]='redis'
   [proxies]='proxies'
 )

@@ -25,7 +25,7 @@ ENV LOGLOG_DATA=/var/lib/loglog
 # Each log syncs its own files, and Node.js has only 4 threads for file access by default.
 ENV UV_THREADPOOL_SIZE=16
 VOLUME /var/lib/loglog
-# For clients, and for the other nodes.
-EXPOSE 7600 7601
+# For clients, for the other nodes, and for clients if LOGLOG_LISTEN is not set.
+EXPOSE 7600 7601 7609
 ENTRYPOINT ["loglog"]
 CMD ["serve"]

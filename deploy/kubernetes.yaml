@@ -85,21 +85,22 @@ spec:
               valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
             - name: LOGLOG_CLUSTER_NAME
               value: loglog
+            # All interfaces, with IPv4, IPv6 or both.
             - name: LOGLOG_LISTEN
-              value: 0.0.0.0:7600
+              value: '[::]:7600'
             - name: LOGLOG_ADVERTISE
               value: $(LOGLOG_ID).loglog.$(NAMESPACE).svc:7600
             # For commands in the pod: kubectl exec loglog-0 -- loglog status
             - name: LOGLOG_CLUSTER
               value: $(LOGLOG_ADVERTISE)
             - name: LOGLOG_PEER_LISTEN
-              value: 0.0.0.0:7601
+              value: '[::]:7601'
             - name: LOGLOG_PEERS
               value: loglog-0=loglog-0.loglog:7601,loglog-1=loglog-1.loglog:7601,loglog-2=loglog-2.loglog:7601
             - name: JOIN
               value: loglog-0.loglog:7601,loglog-1.loglog:7601,loglog-2.loglog:7601
             - name: LOGLOG_HTTP
-              value: 0.0.0.0:7690
+              value: '[::]:7690'
             - name: LOGLOG_TLS_CERT
               value: /etc/loglog/cert.pem
             - name: LOGLOG_TLS_KEY

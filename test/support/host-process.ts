@@ -98,6 +98,10 @@ export class HostProcess {
     t.teardown(() => this.kill());
   }
 
+  get pid(): number | undefined {
+    return this.#child.pid;
+  }
+
   /** Signals only the first process, as a container runtime does. */
   stop(): Promise<number | string> {
     this.#child.kill('SIGTERM');

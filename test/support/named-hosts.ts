@@ -70,7 +70,7 @@ function chain(hook: string, rules: string): string {
 }
 
 /** The `/etc/hosts` of each host. */
-class HostsFiles {
+export class HostsFiles {
   readonly #directory: string;
   readonly #entries = new Map<string, { readonly address: string; readonly own: string }>();
 
@@ -82,12 +82,17 @@ class HostsFiles {
     return join(this.#directory, `${name}.hosts`);
   }
 
+  /** Makes the name unknown on all hosts, by turning its line into a comment. */
+  unset(name: string): void {
+    this.set(name, '#');
+  }
+
   /** `own` is the address to which the name resolves on its own host. */
   set(name: string, address: string, own = address): void {
     this.#entries.set(name, { address, own });
     for (const host of this.#entries.keys()) {
       const lines = [...this.#entries].map(
-        ([each, entry]) => `${(each === host ? entry.own : entry.address).padEnd(15)} ${each}\n`,
+        ([each, entry]) => `${(each === host ? entry.own : entry.address).padEnd(39)} ${each}\n`,
       );
       // The file is mounted and in use, so it is neither replaced nor truncated. The padding keeps it from shrinking.
       const flag = existsSync(this.fileOf(host)) ? 'r+' : 'w';

@@ -92,10 +92,10 @@ t.test('the pods become a cluster, scale out and in, and stop', async (t) => {
     container.ports.findIndex(({ containerPort }) => containerPort === port);
   const localized = (name: string, text: string): string =>
     text
+      .replace('[::]', name)
       .replace(
         /([\w-]+)[\w.-]*:(\d+)/g,
-        (_, host: string, port: string) =>
-          `${localHost}:${portOf(host === '0' ? name : host, Number(port))}`,
+        (_, host: string, port: string) => `${localHost}:${portOf(host, Number(port))}`,
       )
       .replace('`:7601', `\`:${portOf(name, 7601)}`);
   const programs = {

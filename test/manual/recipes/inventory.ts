@@ -87,6 +87,9 @@ export const uses: Readonly<Record<string, Recipe['use']>> = {
   'README.md: LogLog': fragment,
   'background-work.md: app/api/chat/route.js': excluded('needs Next.js'),
   'background-work.md: app/api/chat/[id]/stream/route.js': excluded('needs Next.js'),
+  'containers.md: app.mjs': excluded(
+    'has a fixed port; manual/runbooks/containers.slow.ts runs it',
+  ),
   'embedding.md: Events and failures': fragment,
   'frameworks.md: app/v1/stream/[[...path]]/route.js': excluded('needs Next.js'),
   'frameworks.md: instrumentation.js': excluded('needs Next.js'),

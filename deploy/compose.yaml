@@ -1,0 +1,49 @@
+# Three nodes of `loglog serve`. See docs/guide/containers.md.
+#   docker build --tag loglog:0.12.0 --file deploy/Dockerfile .
+#   docker compose --file deploy/compose.yaml up --wait
+# An application in the same network sets LOGLOG_CLUSTER=loglog1,loglog2,loglog3 and the same LOGLOG_SECRET.
+x-node: &node
+  image: loglog:0.12.0
+  command: [serve]
+  environment:
+    LOGLOG_PEERS: loglog1,loglog2,loglog3
+    LOGLOG_SECRET: ${LOGLOG_SECRET:?generate one with 'loglog secret', and save it in .env}
+    LOGLOG_HTTP: '[::]:7690'
+    # The streams of `open` need this, and use the client port. For streams over HTTP, listen on '[::]:4437' instead.
+    LOGLOG_STREAMS: 127.0.0.1:4437
+    # For commands in the container: docker compose exec loglog1 loglog status
+    LOGLOG_CLUSTER: loglog1,loglog2,loglog3
+  read_only: true
+  cap_drop: [ALL]
+  restart: unless-stopped
+  # A node hands over leadership and stops within 5 s.
+  stop_grace_period: 15s
+  mem_limit: 1g
+  healthcheck:
+    # The image has no curl. A probe needs no credentials, and sends none.
+    test:
+      - CMD
+      - node
+      - --eval
+      - >-
+        https.get('https://127.0.0.1:7690/readyz', { rejectUnauthorized: false },
+        ({ statusCode }) => process.exit(statusCode === 200 ? 0 : 1))
+    interval: 5s
+    timeout: 5s
+    start_period: 60s
+
+services:
+  loglog1:
+    <<: *node
+    volumes: ['loglog1:/var/lib/loglog']
+  loglog2:
+    <<: *node
+    volumes: ['loglog2:/var/lib/loglog']
+  loglog3:
+    <<: *node
+    volumes: ['loglog3:/var/lib/loglog']
+
+volumes:
+  loglog1:
+  loglog2:
+  loglog3:
