@@ -73,6 +73,9 @@ t.test('an application grows, moves, rotates its secret and is restored', option
       /(app\d.internal:7609 +(leader|voter)\b[^]*){3}/,
     );
 
+    for (const { instances } of hosts)
+      t.notMatch(instances.map(({ output }) => output).join(), /Warning/, 'no warning');
+
     const next = (await app1.shell.run('loglog secret')).trim();
     await deploy(t, hosts, async (host) => {
       host.move();
