@@ -13,7 +13,9 @@ export function addOpening(signals: ShutdownSignals): (instance?: Stoppable) => 
   const remove = signals.add({
     endLiveReaders() {},
     finishJobs: async (limits) => void (missed = limits),
-    close: nothing,
+    // Called when the call has had no result for `outageMsMax`, and nothing else keeps the process alive. A start cannot
+    // be cancelled, and would keep it alive again.
+    close: async () => process.exit(),
     departure: { handOver: nothing, flush: nothing, leave: nothing, endFollowers() {} },
   });
   return (instance) => {

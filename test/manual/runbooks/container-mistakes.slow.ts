@@ -126,7 +126,6 @@ t.test(
         withVariables(longForm, { NODE_OPTIONS: '--import=./handler.mjs' }),
       );
       await container.printed(/waiting for the other nodes/);
-      // The status of Node.js for a top-level await that never settles.
-      t.equal(await container.stop(), 13);
+      t.equal(await container.stop(), 0, 'it ends within its grace period');
     }),
 );
