@@ -11,6 +11,10 @@ import { codeIn, ManualShell } from './runbooks/manual.js';
 
 t.setTimeout(300_000);
 
+const untilHandled = `
+  while ((await streams.groups.list()).some((group) => group.scanning || group.pendingBytes > 0))
+    await new Promise((resolve) => setTimeout(resolve, 20));`;
+
 t.test('the API', async (t) => {
   const pages = filesBelow('docs/reference', '.md').filter((path) => /\/api\b/.test(path));
   const text = pages.map(readText).join('');
@@ -21,7 +25,8 @@ t.test('the API', async (t) => {
   const { address } = (await EmbeddedCluster.start(t, 1)).node('n1');
   const directory = t.testdir({});
   for (const [index, [, code = '']] of examples.entries()) {
-    const program = code.startsWith('import') ? code : `${start}${code}await close();\n`;
+    const end = `${code.includes('.consume(') ? untilHandled : ''}await close();`;
+    const program = code.startsWith('import') ? code : `${start}${code}${end}`;
     await writeFile(
       join(directory, `${index}.mjs`),
       program.replace(/127\.0\.0\.1:7600[^']*/, address),
