@@ -11,6 +11,7 @@ export function addOpening(signals: ShutdownSignals): (instance?: Stoppable) => 
   let missed: Parameters<Stoppable['finishJobs']>[0] | undefined;
   // Nothing has been acknowledged yet, so there is nothing to wait for.
   const remove = signals.add({
+    isOpening: true,
     endLiveReaders() {},
     finishJobs: async (limits) => void (missed = limits),
     // Called when the call has had no result for `outageMsMax`, and nothing else keeps the process alive. A start cannot

@@ -75,3 +75,14 @@ t.test('a signal during open applies to the instance', async (t) => {
   await using instance = await open({ directory });
   t.has(await instance.keys.get('last'), { value: 'write' });
 });
+
+t.test('without a handler, a signal during open ends the process before it serves', async (t) => {
+  const source = `
+    import { open } from '${new URL('../../index.js', import.meta.url).href}';
+    const opening = open({ directory: process.argv[1] });
+    process.kill(process.pid, 'SIGTERM');
+    await opening;
+    process.exit(7);`;
+  const args = ['--input-type=module', '--eval', source, await temporaryDirectory(t)];
+  t.same(await once(owned(t, spawn(process.execPath, args)), 'exit'), [null, 'SIGTERM']);
+});
