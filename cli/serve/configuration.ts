@@ -7,7 +7,6 @@ import { Option } from 'commander';
 import { stringify } from 'yaml';
 import { parseBoolean } from '../../common/parse/boolean.js';
 import { lacksUnit } from '../../common/parse/duration.js';
-import { maskSecrets } from '../../common/secret/secret.js';
 import { LogLogError } from '../../proto/errors.js';
 import { invalid, missingUnitWarning } from '../shared/command-options.js';
 import type { Setting } from './configuration-file.js';
@@ -164,6 +163,6 @@ function parsed(option: Option, { text, from }: Setting): unknown {
     return parse(isPath(option) ? text : text.trim());
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error);
-    throw new LogLogError('CONFIG_INVALID', `${from}: ${maskSecrets(reason)}`, { cause: error });
+    throw new LogLogError('CONFIG_INVALID', `${from}: ${reason}`, { cause: error });
   }
 }

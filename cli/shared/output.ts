@@ -3,6 +3,7 @@ import { Presets, SingleBar } from 'cli-progress';
 import type { Writable } from 'node:stream';
 import { styleText } from 'node:util';
 import { printable } from '../../common/printable.js';
+import { maskSecrets } from '../../common/secret/secret.js';
 import type { ErrorExtras, ExitKind, Retry } from '../../proto/errors.js';
 import { errorCodes, LogLogError } from '../../proto/errors.js';
 import { withNamedTarget } from './suggested-command.js';
@@ -41,7 +42,7 @@ export function describeError(error: unknown): ErrorDescription {
     const { code, message, retry, outcome, leader, firstOffset, end, limit } = error;
     return {
       code,
-      message,
+      message: code === 'CONFIG_INVALID' ? maskSecrets(message) : message,
       retry,
       retryable: error.retryable,
       outcome,

@@ -155,6 +155,13 @@ t.test('a secret on the line of another variable is not shown', async (t) => {
     '0',
   );
   t.same([status, /LOGLOG_PEERS: .*SECRET=\*\*\*/.test(output)], [2, true]);
+  for (const args of [
+    ['serve', `--secret=${secret}`],
+    ['status', '--cluster', secret],
+  ]) {
+    const [, message] = await loglog({}, ...args);
+    t.same([message.includes('***'), message.includes(secret)], [true, false]);
+  }
   t.throws(() => settingsOf({}, { LOGLOG_PEERS }, directory), /SECRET=\*\*\*/);
 });
 
@@ -166,5 +173,6 @@ t.test('a node never guesses its ID', async (t) => {
     Node.start({ ...options, join: ['127.0.0.1'], peerListen: '127.0.0.1:1' }),
     /needs the option id/,
   );
+  await t.rejects(Node.start({ ...options, peers, id: 'n4' }), /list this host as n4=HOST/);
   await t.rejects(Node.start(options), /needs peers \(LOGLOG_PEERS\) or join/);
 });
