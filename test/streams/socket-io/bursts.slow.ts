@@ -4,7 +4,7 @@ import t from 'tap';
 import { atQuickSize } from '../../support/sizes.js';
 import { until } from '../../support/embedded-cluster.js';
 import { range, TestClient } from './clients.js';
-import { greeted, recovering, Servers, settled, socketOf } from './servers.js';
+import { greeted, path, recovering, Servers, settled, socketOf } from './servers.js';
 
 const roomCount = 120_000;
 
@@ -95,7 +95,12 @@ t.test('a full queue serves local clients, and the others are reconnected', asyn
   await near.received('e');
   t.match(servers.warnings, [/not sent: .*waiting to be stored/]);
   a.link.isWriting = true;
-  await far.disconnected();
+  // Storing the queue takes much CPU time, so the wait restarts whenever the stream grows.
+  const tail = async () => (await servers.loglog.streams.inspect(path))?.nextOffset;
+  while (far.socket.connected) {
+    const before = await tail();
+    await until('the queue', async () => !far.socket.connected || (await tail()) !== before);
+  }
   t.ok(servers.warnings.some((warning) => /were missed.*send queue/.test(warning)));
   t.equal(await far.reconnect(b), false);
   t.equal(await away.reconnect(b), false);
