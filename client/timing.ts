@@ -14,6 +14,12 @@ import type { Limits } from '../common/call-scope.js';
 import { backoffMsMax } from '../common/call-scope.js';
 import { assert } from '../proto/errors.js';
 
+/**
+ * Behind a batch that is unanswered for this long, the next one waits at any load. An entry that times out during an outage
+ * then has the outcome `none`, which lets its caller retry it.
+ */
+export const lateReplyMs = 100;
+
 /** The tick while a reply is late or a connection is being opened. */
 export const checkMs = 250;
 

@@ -86,12 +86,12 @@ export class Intake {
     scope?.onAbort((given) => this.#giveUp(submission, given));
   }
 
-  /** The next batch worth sending: any if nothing is in flight, else only a complete one. */
-  next(isIdle: boolean): OutgoingBatch | undefined {
+  /** The next batch worth sending: any under a light load, else only a complete one. */
+  next(isLightlyLoaded: boolean): OutgoingBatch | undefined {
     const first = this.#batches[0];
     if (first === undefined) return undefined;
     const isComplete = this.#batches.length > 1 || first.isFull;
-    if (!isIdle && !isComplete) return undefined;
+    if (!isLightlyLoaded && !isComplete) return undefined;
     this.#bytesExpected = Math.min(Math.ceil(1.25 * first.bytes), this.#limits.batchBytes);
     return this.#batches.shift();
   }

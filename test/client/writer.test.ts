@@ -1,5 +1,10 @@
 import t from 'tap';
-import { leaderFirstTimes, stagedBodyBytesMinDefault } from '../../client/write/producer.js';
+import { lateReplyMs } from '../../client/timing.js';
+import {
+  leaderFirstTimes,
+  lightLoadEntries,
+  stagedBodyBytesMinDefault,
+} from '../../client/write/producer.js';
 import type { Ticket, Writer } from '../../client/write/writer.js';
 import { entryBytesMax, entryLengthBytes, nameBytesMax } from '../../proto/limits.js';
 import { protocolVersions } from '../../proto/service.js';
@@ -59,6 +64,40 @@ t.test('a single entry is sent at once; under load entries share batches', async
   await fake.clock.run(writer.flush());
   t.equal(dataBatches(fake) - batchesBefore, 2, 'what came while one was in flight is the next');
   await fake.clock.run(client.close());
+});
+
+t.test('a batch waits for the replies only while many entries are in flight', async (t) => {
+  for (const inFlight of [1, lightLoadEntries - 1, lightLoadEntries]) {
+    const fake = new FakeCluster(3);
+    const client = clientOf(fake);
+    await fake.clock.run(client.append('opens'));
+    const before = fake.clock.monotonicMs();
+    const first = client.append(numbered(inFlight));
+    await fake.clock.pass(0.5);
+    await fake.clock.run(Promise.all([first, client.append('overlaps')]));
+    const expectedMs = inFlight < lightLoadEntries ? 2.5 : 4;
+    t.equal(fake.clock.monotonicMs() - before, expectedMs, `${inFlight} in flight`);
+    t.strictSame(entriesIn(fake), ['opens', ...numbered(inFlight), 'overlaps']);
+    await fake.clock.run(client.close());
+  }
+});
+
+t.test('a batch waits behind a late reply, so that its outcome stays known', async (t) => {
+  for (const [pauseMs, outcome] of [
+    [lateReplyMs - 1, 'unknown'],
+    [lateReplyMs, 'none'],
+  ] as const) {
+    const fake = new FakeCluster(1);
+    const client = clientOf(fake);
+    await fake.clock.run(client.append('opens'));
+    fake.node('n1').health = 'stopped';
+    const first = client.append('first', { timeoutMs: 500 }).catch(() => undefined);
+    await fake.clock.pass(pauseMs);
+    const second = client.append('second', { timeoutMs: 500 });
+    await t.rejects(fake.clock.run(second), { code: 'DEADLINE', outcome });
+    await first;
+    await fake.clock.run(client.close());
+  }
 });
 
 t.test('up to eight full batches are in flight at a time', async (t) => {
@@ -271,6 +310,8 @@ t.test('what an earlier stream may have brought into the log is not sent again',
   const lost = await fake.clock.run(writer.write('b'));
   await fake.clock.pass(1.5);
   fake.log.producers.clear();
+  // The writer learns that its stream has ended, so that it does not send the next entry there.
+  await fake.clock.pass(1);
   const behind = await fake.clock.run(writer.write('c'));
   await t.rejects(fake.clock.run(lost.durable), {
     code: 'PRODUCER_EXPIRED',
