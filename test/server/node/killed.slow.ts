@@ -163,19 +163,14 @@ t.test('a process that is killed while it writes continues without gap or duplic
     t.strictSame(await ended, [null, 'SIGKILL']);
     ({ dataEnd: end } = await client.end());
   }
-  const last = await lastNumber(client);
+  // This fences the killed process, whose last batches may still be on their way into the log.
+  const last = Number((await client.writer({ producer: 'counter' }).last())?.data);
   const [code] = (await once(start(last + 100), 'exit')) as [number];
-  t.equal(code, 0);
+  t.equal(code, 0, 'the last process exits normally');
   let count = 0;
   for await (const { data } of client.read()) {
     count += 1;
     if (Number(data) !== count) throw new Error(`${data.toString()} follows ${count - 1}`);
   }
-  t.equal(count, last + 100);
+  t.equal(count, last + 100, 'it stops at its limit');
 });
-
-async function lastNumber(client: Client): Promise<number> {
-  let last = 0;
-  for await (const { data } of client.read()) last = Number(data);
-  return last;
-}
