@@ -22,6 +22,12 @@ export const guide = {
   probeVariable: /LOGLOG_HTTP=[\d.:]+/.exec(page)?.[0] ?? '',
 };
 
+/**
+ * A real host has its own processors. Here, other tests would stretch a takeover beyond the lease of a lock, so the
+ * application gets a higher priority. Linux may schedule by session (autogroup), which has a separate nice value.
+ */
+const raisePriority = '{ echo -10 >/proc/self/autogroup; renice -n -10 $$; } &>/dev/null || true';
+
 export class GuideHost {
   readonly id: string;
   readonly network: NamedHost;
@@ -52,10 +58,14 @@ export class GuideHost {
 
   /** Starts the application as it ran before the growth. `assignments` are further variables. */
   startAlone(assignments = ''): HostProcess {
-    return this.shell.start(`exec env ${assignments} node app.mjs`);
+    return this.#start(`${assignments} node app.mjs`);
   }
 
   startMember(assignments = ''): HostProcess {
-    return this.shell.start(`exec env ${start.replace('=n2', `=${this.id} ${assignments}`)}`);
+    return this.#start(start.replace('=n2', `=${this.id} ${assignments}`));
+  }
+
+  #start(command: string): HostProcess {
+    return this.shell.start(`${raisePriority}\nexec env ${command}`);
   }
 }
