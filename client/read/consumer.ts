@@ -11,8 +11,8 @@ import type { Scope } from '../../common/call-scope.js';
 import { deferred, withinLimits } from '../../common/call-scope.js';
 import type { Timer } from '../../common/clock.js';
 import { keepingAlive } from '../../common/keep-alive.js';
-import type { BatchHeader } from '../../proto/batch.js';
 import { pointAfter } from '../../proto/batch.js';
+import { BatchReader } from '../../proto/batch-reader.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
 import type { ClusterView } from '../cluster-view.js';
 import { saveCursor } from './cursor.js';
@@ -37,8 +37,10 @@ export class Consumer {
   #delivered = 0;
   #done = 0;
   #saved = 0;
-  /** The batch of the last delivered entry. Its chain value covers everything that is done. */
-  #header: BatchHeader | undefined;
+  /** The page of the last delivered entry. Only a save decodes its batch, whose chain value covers everything that is done. */
+  #page: Buffer | undefined;
+  /** The position of that batch in `#page`. */
+  #batchAt = 0;
   /** Set from the first unsaved progress until its save has settled. */
   #timer: Timer | undefined;
   /** The latest save, which the next one waits for. It never rejects. */
@@ -65,9 +67,10 @@ export class Consumer {
   }
 
   /** Records an entry that the loop receives, or that is hidden from it. */
-  noteDelivered(end: number, header: BatchHeader | undefined): void {
+  noteDelivered(end: number, page: Buffer, batchAt: number): void {
     this.#delivered = end;
-    this.#header = header;
+    this.#page = page;
+    this.#batchAt = batchAt;
   }
 
   /** Records that the loop has processed everything that was delivered. */
@@ -145,8 +148,9 @@ export class Consumer {
 
   async #send(): Promise<void> {
     if (this.#failure !== undefined) throw this.#failure;
-    const [offset, header] = [this.#done, this.#header];
-    if (offset === this.#saved || header === undefined) return;
+    const [offset, page] = [this.#done, this.#page];
+    if (offset === this.#saved || page === undefined) return;
+    const header = new BatchReader(page, this.#batchAt).header();
     const request = { name: this.#name, offset, point: pointAfter(header) };
     await withinLimits(
       this.cluster.environment.clock,

@@ -8,8 +8,8 @@ const age = 'old entries go by themselves';
 
 export const consumerMutations: readonly Mutation[] = [
   breaks(consumer, 'delivered-is-done', 'saves the entry that is being processed', [
-    '[this.#done, this.#header]',
-    '[this.#delivered, this.#header]',
+    '[this.#done, this.#page]',
+    '[this.#delivered, this.#page]',
     'Consumer',
   ]),
   breaks(consumer, 'save-without-point', 'saves a position into a restored log', [
