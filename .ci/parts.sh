@@ -6,7 +6,7 @@ newest_node_version=26.15.1
 
 # In the order of --all.
 parts=(
-  checks simulated-log simulated-features server cli features system manual compat
+  checks simulated-log simulated-features server cli project features system manual compat
   frameworks libraries platforms pm2 proxies toolchains node-versions mutants
 )
 
@@ -18,7 +18,8 @@ declare -A folders=(
   [simulated-features]='test/simulation/cli test/simulation/directory test/simulation/disasters test/simulation/machine
     test/simulation/liveness test/simulation/order test/simulation/records test/simulation/space test/simulation/streams'
   [server]='test/server test/client test/common test/proto test/machine test/host test/testing'
-  [cli]='test/cli test/console test/project test/mutants test/support'
+  [cli]='test/cli test/console'
+  [project]='test/project test/mutants test/support'
   [features]='test/embed test/records test/streams'
   [system]='test/system'
   [manual]='test/manual'
@@ -37,6 +38,7 @@ declare -A needs=(
   [checks]='shells'
   [server]='prometheus s3'
   [cli]='browser shells'
+  [project]='browser shells'
   [features]='browser redis s3'
   [system]='go network s3'
   [manual]='browser network prometheus s3'

@@ -3,10 +3,11 @@
 //
 //   --quick        quick size and fixed seeds, as in the gate
 //   --omit=FOLDER  excludes a folder
+//   --seeded       only the tests that depend on the seed, without the replays of failed seeds
 //   --record       adds the seed of each randomized test that fails to test/failed-seeds.txt
 //   --list         prints the processes of the run
 import { randomInt } from 'node:crypto';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { bundleCli } from './bundle-cli.mjs';
@@ -23,7 +24,9 @@ const failedSeedsFile = 'test/failed-seeds.txt';
 const commandLine = process.argv.slice(2);
 const { files: given, isInFolders, options: args } = splitArguments(commandLine);
 const isQuick = args.includes('--quick');
-const tapOptions = args.filter((each) => !['--quick', '--record', '--list'].includes(each));
+const isSeededOnly = args.includes('--seeded');
+const ownOptions = ['--quick', '--seeded', '--record', '--list'];
+const tapOptions = args.filter((each) => !ownOptions.includes(each));
 const timeoutSeconds = isQuick ? 900 : 1800;
 /** A file in the background may get little CPU time until the other phase has ended. */
 const backgroundTimeoutSeconds = 2700;
@@ -44,19 +47,22 @@ function isRandom(file) {
 /** @param {string} file A test that is random, or that leaves its seeds to a module in its directory. */
 function dependsOnSeed(file) {
   const imports = readFileSync(join(root, file), 'utf8').matchAll(/ from '(\.\/[^']+)'/g);
-  return [file, ...Array.from(imports, ([, path]) => join(dirname(file), path))].some(isRandom);
+  // The pattern also matches programs that a test holds as text.
+  const modules = Array.from(imports, ([, path]) => join(dirname(file), path));
+  return [file, ...modules.filter((path) => existsSync(join(root, path)))].some(isRandom);
 }
 
 /** @returns {Phase[]} */
 function selectPhases() {
   const seeded = isQuick ? [] : testFiles('.test.js').filter(isRandom);
-  const failedSeeds = readFailedSeeds(join(root, failedSeedsFile));
+  const slow = testFiles('.slow.js').filter((file) => !isSeededOnly || dependsOnSeed(file));
+  const failedSeeds = isSeededOnly ? [] : readFailedSeeds(join(root, failedSeedsFile));
   // The gate omits a folder that the coverage runs, but the coverage replays no seeds.
   const named = splitArguments(commandLine.filter((each) => !each.startsWith('--omit=')));
   return phasesOf(
     [
       ...given.map(ownProcess),
-      ...[...testFiles('.slow.js'), ...seeded].filter(isInFolders).map(seededProcess),
+      ...[...slow, ...seeded].filter(isInFolders).map(seededProcess),
       ...failedSeeds.filter(({ file }) => named.isInFolders(file)).map(replayOf),
     ],
     isQuick,

@@ -4,6 +4,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import t from 'tap';
+import { importsIn } from './imports.js';
 import { filesBelow, readText, repositoryRoot } from './repository.js';
 
 const script = (name: string) => import(pathToFileURL(join(repositoryRoot, 'scripts', name)).href);
@@ -37,6 +38,29 @@ t.test('every test is in one part of .ci/run', async (t) => {
     tests.filter((file) => folders.filter((each) => file.startsWith(`${each}/`)).length !== 1),
     [],
   );
+});
+
+t.test('the simulations read no page of the manual, as .ci/inputs.sh assumes', async (t) => {
+  const reached = new Set(filesBelow('test/simulation', '.ts'));
+  for (const path of reached) {
+    for (const { target } of importsIn(path, readText(path)))
+      if (target.startsWith('test/')) reached.add(target);
+  }
+  t.ok([...reached].some((path) => path.startsWith('test/support/')));
+  t.same(
+    [...reached].filter((path) => /^[^*/\n]*'[\w./-]*(\.md\b|\bdocs\b)/m.test(readText(path))),
+    [],
+  );
+});
+
+t.test('a search for new seeds runs only the tests that depend on one', async (t) => {
+  const args = ['scripts/search-seeds.mjs', '0', '--list'];
+  const listed = execFileSync(process.execPath, args, { cwd: repositoryRoot, encoding: 'utf8' });
+  const names = listed.split('\n');
+  t.ok(names.includes('simulation/cluster/sim.slow'));
+  t.ok(names.includes('simulation/liveness/simulation.slow'), 'also through a module beside it');
+  t.notOk(names.includes('project/package.slow'));
+  t.notMatch(listed, '-seed-');
 });
 
 t.test('a failed seed is recorded once, and a mistyped line is an error', async (t) => {
