@@ -4,28 +4,20 @@ import { fileURLToPath } from 'node:url';
 /** The program of each benchmark, below dist/bench/. */
 const programs = new Map(
   Object.entries({
-    archive: 'archive/main.js',
-    calls: 'calls.js',
     compare: 'compare/main.js',
-    disk: 'disk-writes.js',
-    embedded: 'streams/embedded.js',
     events: 'events/main.js',
     groups: 'groups/main.js',
-    jobs: 'jobs/main.js',
     keys: 'keys/main.js',
     links: 'links/main.js',
-    logs: 'logs/main.js',
     idle: 'idle.js',
     pauses: 'pauses/main.js',
     peers: 'main.js',
     scale: 'scale/main.js',
     single: 'single/main.js',
     space: 'space/main.js',
-    start: 'start.js',
     streams: 'streams/main.js',
     tables: 'tables/main.js',
     takeover: 'takeover.js',
-    tiering: 'streams/tiering.js',
   }),
 );
 

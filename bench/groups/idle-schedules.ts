@@ -1,7 +1,7 @@
 /** The CPU time of schedules that are not due. */
+import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect, Streams } from '../../index.js';
-import { totalsOf } from '../logs/usage.js';
 import { table } from '../report.js';
 import { StreamsCluster } from '../streams/loglog-streams.js';
 
@@ -18,10 +18,10 @@ async function idleCores(cluster: StreamsCluster): Promise<string[]> {
     process.pid,
     ...[...cluster.processes.values()].map((node) => node.processId),
   ];
-  const before = processIds.map((id) => totalsOf(id).cpuSeconds);
+  const before = processIds.map((id) => cpuSecondsOf(id));
   await sleep(measureMs);
   const [client = 0, ...nodes] = processIds.map(
-    (id, index) => (1000 * (totalsOf(id).cpuSeconds - (before[index] ?? 0))) / measureMs,
+    (id, index) => (1000 * (cpuSecondsOf(id) - (before[index] ?? 0))) / measureMs,
   );
   return [client, Math.max(...nodes)].map((cores) => `${(100 * cores).toFixed(1)} %`);
 }
@@ -43,4 +43,14 @@ export async function measureIdleSchedules(directory: string): Promise<string[]>
   } finally {
     await cluster.stop();
   }
+}
+
+/** USER_HZ, the unit of CPU time in /proc. */
+const ticksPerSecond = 100;
+
+function cpuSecondsOf(processId: number | undefined): number {
+  const stat = readFileSync(`/proc/${processId}/stat`, 'utf8');
+  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
+  const [user, system] = fields.slice(11, 13);
+  return (Number(user) + Number(system)) / ticksPerSecond;
 }

@@ -9,7 +9,6 @@ import { freeBasePort, LocalCluster, localHost } from '../../cli/serve/local-clu
 import type { LogLog } from '../../index.js';
 import { open } from '../../index.js';
 import { createBackend } from '../../records/jobs/bullmq/index.js';
-import { importFrom } from '../checkout.js';
 import { RedisConnection } from '../peers/redis-connection.js';
 import type { ServerPlan } from '../servers.js';
 import { eventually, killServers, planServers, ServerProcess, versionOf } from '../servers.js';
@@ -23,9 +22,8 @@ export interface Backend {
 export type Defer = (stop: () => Promise<unknown> | void) => void;
 
 export interface BackendSystem {
-  readonly title: string;
   /** Undefined if its server is not installed. */
-  start(directory: string, defer: Defer, checkout?: string): Promise<Backend | undefined>;
+  start(directory: string, defer: Defer): Promise<Backend | undefined>;
 }
 
 async function planOne(directory: string): Promise<ServerPlan> {
@@ -34,29 +32,25 @@ async function planOne(directory: string): Promise<ServerPlan> {
   return plan;
 }
 
-function redis(title: string, persistence: readonly string[]): BackendSystem {
-  return {
-    title,
-    async start(directory, defer) {
-      if ((await versionOf('redis-server', ['--version'])) === undefined) return undefined;
-      const plan = await planOne(directory);
-      const { host, port } = plan;
-      const flags = ['--bind', host, '--port', String(port), '--dir', plan.directory];
-      const server = new ServerProcess('redis-server', [...flags, ...persistence], plan);
-      defer(() => killServers([server]));
-      (await eventually([server], () => RedisConnection.open(port))).close();
-      return { connection: { host, port }, factory: createRedisBackend };
-    },
-  };
-}
-
-export const syncedRedis = redis('Redis, `appendfsync always`', [
+const syncedAppendOnlyFile = [
   ...['--appendonly', 'yes', '--appendfsync', 'always'],
   ...['--save', '', '--auto-aof-rewrite-percentage', '0'],
-]);
+];
+
+export const syncedRedis: BackendSystem = {
+  async start(directory, defer) {
+    if ((await versionOf('redis-server', ['--version'])) === undefined) return undefined;
+    const plan = await planOne(directory);
+    const { host, port } = plan;
+    const flags = ['--bind', host, '--port', String(port), '--dir', plan.directory];
+    const server = new ServerProcess('redis-server', [...flags, ...syncedAppendOnlyFile], plan);
+    defer(() => killServers([server]));
+    (await eventually([server], () => RedisConnection.open(port))).close();
+    return { connection: { host, port }, factory: createRedisBackend };
+  },
+};
 
 const postgres: BackendSystem = {
-  title: 'PostgreSQL',
   async start(directory, defer) {
     if ((await versionOf('postgres', ['--version'])) === undefined) return undefined;
     const plan = await planOne(directory);
@@ -91,25 +85,10 @@ const postgres: BackendSystem = {
 };
 
 const embedded: BackendSystem = {
-  title: 'LogLog, one embedded node',
   async start(directory, defer) {
     const loglog = await open({ directory, handleSignals: false });
     defer(loglog.close);
     return { connection: {}, factory: await createBackend(loglog) };
-  },
-};
-
-const otherCheckout: BackendSystem = {
-  title: 'LogLog, the other checkout',
-  async start(directory, defer, checkout) {
-    if (checkout === undefined) return undefined;
-    const library = (await importFrom(checkout, '@loglog/loglog')) as { open: typeof open };
-    const bullmq = (await importFrom(checkout, '@loglog/loglog/bullmq')) as {
-      createBackend: typeof createBackend;
-    };
-    const loglog = await library.open({ directory, handleSignals: false });
-    defer(loglog.close);
-    return { connection: {}, factory: await bullmq.createBackend(loglog) };
   },
 };
 
@@ -128,7 +107,6 @@ export async function startThreeNodes(directory: string, defer: Defer): Promise<
 }
 
 const threeNodes: BackendSystem = {
-  title: 'LogLog, three nodes',
   async start(directory, defer) {
     return {
       connection: {},
@@ -139,11 +117,7 @@ const threeNodes: BackendSystem = {
 
 export const systems = {
   embedded,
-  checkout: otherCheckout,
   'three-nodes': threeNodes,
   redis: syncedRedis,
   postgres,
-  'redis-defaults': redis('Redis, defaults', []),
 };
-
-export type SystemName = keyof typeof systems;

@@ -16,7 +16,7 @@ export function queueOn({ connection, factory }: Backend, name = 'jobs'): Queue 
 }
 
 /** Returns the number of jobs. */
-export async function addUntil(
+async function addUntil(
   queue: Queue,
   concurrency: number,
   isOver: (count: number) => boolean,

@@ -7,7 +7,7 @@ import { ScaleCluster } from './scale-cluster.js';
 import { appendRate } from './turns.js';
 
 /** The smallest size of a segment. */
-export const segmentBytes = 64 * 1024;
+const segmentBytes = 64 * 1024;
 const flags = ['--segment-bytes', `${segmentBytes}`];
 
 export async function measureSegments(options: ScaleOptions): Promise<Row[]> {

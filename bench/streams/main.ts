@@ -10,7 +10,6 @@ import { streamWorkloads } from '../workloads.js';
 import { loglogStreams } from './loglog-streams.js';
 import { measureMemory } from './memory.js';
 import { streamsLoad } from './stream-load.js';
-import { measureThreads } from './threads.js';
 
 interface Flags extends ContestFlags {
   readonly url?: string;
@@ -21,10 +20,8 @@ const coldSeconds = 6;
 const rows = [...streamWorkloads.map(({ name }) => name), 'memory'];
 
 const command = new Command(script)
-  .description(
-    'measures appends to streams over HTTP, append-to-SSE latency, peak memory and threads',
-  )
-  .addOption(names('--only <name,...>', 'rows', [...rows, 'threads']))
+  .description('measures appends to streams over HTTP, append-to-SSE latency and peak memory')
+  .addOption(names('--only <name,...>', 'rows', rows))
   .addOption(names<ContenderName>('--peers <name,...>', 'systems', ['loglog', 'ursula']))
   .addOption(
     new Option('--url <url>', 'measure a running server, such as http://127.0.0.1:4437/v1/stream')
@@ -37,16 +34,10 @@ async function main(flags: Flags, signal: AbortSignal): Promise<void> {
   const contenders = url === undefined ? [loglogStreams, ursula] : [serverAt(url)];
   const workloads = streamWorkloads.filter(({ name }) => only.includes(name));
   const results = await runContest(script, contenders, workloads, flags, signal, coldSeconds);
-  const alone = {
-    memory: (own: string) => measureMemory(own, signal),
-    threads: (own: string) => measureThreads(own, flags.rounds, signal),
-  };
-  const tables: string[] = [];
-  for (const [name, measure] of Object.entries(alone)) {
-    if (url === undefined && only.includes(name) && peers.includes('loglog'))
-      tables.push(await inDirectory(flags.directory, name, measure));
-  }
-  const appendix = tables.join('\n\n');
+  const hasMemory = url === undefined && only.includes('memory') && peers.includes('loglog');
+  const appendix = hasMemory
+    ? await inDirectory(flags.directory, 'memory', (own) => measureMemory(own, signal))
+    : '';
   printResults({ ...results, appendix }, flags);
 }
 

@@ -10,13 +10,6 @@ export type Turns = Record<string, Record<string, number[]>>;
 /** The figure of the system `of`, or its ratio to the system `by`. */
 type Column = readonly [title: string, of: string, by?: string];
 
-interface Layout {
-  readonly page: string;
-  readonly columns: readonly Column[];
-}
-
-const page = 'docs/BENCHMARKS.md';
-
 const ofCluster: readonly Column[] = [
   ['LogLog', 'loglog'],
   ['÷ itself', 'loglog', 'control'],
@@ -34,35 +27,18 @@ const ofThreeNodes: readonly Column[] = [
 ];
 
 export const layouts = {
-  log: {
-    page,
-    columns: [
-      ...ofCluster,
-      ['÷ etcd', 'loglog', 'etcd'],
-      ['÷ JetStream, synced', 'loglog', 'jetstreamSynced'],
-      ['÷ JetStream', 'loglog', 'jetstream'],
-      ['÷ Redis', 'loglog', 'redis'],
-    ],
-  },
-  http: { page, columns: [...ofCluster, ['÷ Ursula', 'loglog', 'ursula']] },
-  jobs: {
-    page,
-    columns: [...ofOneNode, ['÷ PostgreSQL', 'embedded', 'postgres'], ...ofThreeNodes],
-  },
-  keys: { page, columns: [...ofOneNode, ...ofThreeNodes] },
-  'cluster-keys': {
-    page,
-    columns: [...ofCluster, ['÷ etcd', 'loglog', 'etcd'], ['÷ NATS KV', 'loglog', 'nats']],
-  },
-  overheads: {
-    page: 'bench/RESULTS.md',
-    columns: [
-      ['Without it', 'plain'],
-      ['÷ itself', 'plain', 'control'],
-      ['With it ÷ without', 'changed', 'plain'],
-    ],
-  },
-} satisfies Record<string, Layout>;
+  log: [
+    ...ofCluster,
+    ['÷ etcd', 'loglog', 'etcd'],
+    ['÷ JetStream, synced', 'loglog', 'jetstreamSynced'],
+    ['÷ JetStream', 'loglog', 'jetstream'],
+    ['÷ Redis', 'loglog', 'redis'],
+  ],
+  http: [...ofCluster, ['÷ Ursula', 'loglog', 'ursula']],
+  jobs: [...ofOneNode, ['÷ PostgreSQL', 'embedded', 'postgres'], ...ofThreeNodes],
+  keys: [...ofOneNode, ...ofThreeNodes],
+  'cluster-keys': [...ofCluster, ['÷ etcd', 'loglog', 'etcd'], ['÷ NATS KV', 'loglog', 'nats']],
+} satisfies Record<string, readonly Column[]>;
 
 export type TableName = keyof typeof layouts;
 
@@ -78,7 +54,7 @@ export function ratioIn(
 }
 
 export function tableOf(name: TableName, runs: readonly Turns[]): string[] {
-  const { columns }: Layout = layouts[name];
+  const columns: readonly Column[] = layouts[name];
   const rows = Object.keys(runs[0] ?? {}).map((row) => [
     isWorkload(row) ? titleOf(row) : row,
     ...columns.map((column) => cellOf(runs, row, column)),

@@ -35,6 +35,7 @@ interface Saved {
 }
 
 const script = 'tables';
+const page = 'docs/BENCHMARKS.md';
 const tableNames = Object.keys(layouts) as TableName[];
 const publishedRunsMin = 4;
 
@@ -90,10 +91,10 @@ async function publish({ conditions, tables }: Saved): Promise<void> {
   const isComplete = (name: TableName): boolean => (tables[name]?.length ?? 0) >= publishedRunsMin;
   for (const name of tableNames.filter(isComplete)) {
     const lines = tableOf(name, tables[name] ?? []);
-    await writeReport(`${script} --only ${name}`, `${lines.join('\n')}\n`, layouts[name].page);
+    await writeReport(`${script} --only ${name}`, `${lines.join('\n')}\n`, page);
   }
   if (!isComplete('log') || !isComplete('http')) return;
-  await writeReport(script, `${conditions}\n`, layouts.log.page);
+  await writeReport(script, `${conditions}\n`, page);
   const workloads = [tables.log ?? [], tables.http ?? []].flatMap((runs) =>
     Object.keys(runs[0] ?? {}).map((name) => {
       const peers = ['etcd', 'jetstreamSynced', 'ursula'];

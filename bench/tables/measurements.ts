@@ -1,12 +1,8 @@
 /** One run of each published table. Every system is started anew, and `control` is a second instance of LogLog. */
 import { chmod, mkdtemp } from 'node:fs/promises';
 import { join } from 'node:path';
-import { fill } from '../../cli/commands/bench/client-load.js';
-import { connect, Streams } from '../../index.js';
 import type { Contender } from '../contender.js';
-import { rampSeconds, repeat } from '../driving.js';
-import { createStreams } from '../groups/loglog-queue.js';
-import { job } from '../groups/queue.js';
+import { repeat } from '../driving.js';
 import type { Defer } from '../jobs/backends.js';
 import { systems as backends } from '../jobs/backends.js';
 import { takeTurn } from '../jobs/turn.js';
@@ -20,10 +16,7 @@ import { redis } from '../peers/redis.js';
 import { ursula } from '../peers/ursula.js';
 import { figureOfTurn } from '../results.js';
 import { inTurns, run } from '../run.js';
-import { ScaleCluster } from '../scale/scale-cluster.js';
-import { segmentBytes } from '../scale/segments.js';
-import { appendRate } from '../scale/turns.js';
-import { loglogStreams, StreamsCluster } from '../streams/loglog-streams.js';
+import { loglogStreams } from '../streams/loglog-streams.js';
 import type { Workload } from '../workloads.js';
 import { streamWorkloads, workloads } from '../workloads.js';
 import type { TableName, Turns } from './layout.js';
@@ -43,7 +36,6 @@ const turnMs = 400;
 const warmUpSeconds = 10;
 
 const keyCount = 10_000;
-const longLogSegments = 10_000;
 
 export const measurements: Record<TableName, (context: RunContext) => Promise<Turns>> = {
   log: (context) =>
@@ -63,10 +55,6 @@ export const measurements: Record<TableName, (context: RunContext) => Promise<Tu
   'cluster-keys': async (context) => ({
     ...(await measureClusterKeys(context, false)),
     ...(await measureClusterKeys(context, true)),
-  }),
-  overheads: async (context) => ({
-    'Appends to a log of 10,000 segments': await measureLongLog(context),
-    'Stream appends beside ten unrelated consumer groups': await measureGroups(context),
   }),
 };
 
@@ -227,51 +215,4 @@ async function measureClusterKeys(context: RunContext, isRemote: boolean): Promi
   } finally {
     for (const stop of stops) await stop();
   }
-}
-
-const variants = ['plain', 'control', 'changed'] as const;
-
-/** Filling compiles the code of the nodes and grows their heaps, so the short logs are filled too, and then trimmed. */
-async function measureLongLog(context: RunContext): Promise<Turns[string]> {
-  const clusters: ScaleCluster[] = [];
-  try {
-    const systems = await startAll(variants, context, async (name, directory) => {
-      const flags = ['--segment-bytes', `${segmentBytes}`];
-      const cluster = await ScaleCluster.start(directory, 3, flags);
-      clusters.push(cluster);
-      const totalBytes = longLogSegments * segmentBytes;
-      const { client } = cluster;
-      await fill(client, { entryBytes: 16 * 1024, totalBytes });
-      if (name !== 'changed') await client.trim((await client.end()).end);
-      return client;
-    });
-    const span = { seconds: turnMs / 1000, warmUpSeconds: rampSeconds };
-    return await turnsOf(context, systems, 16, async (client) => {
-      return (await appendRate(100, 256)(client, span)) / span.seconds;
-    });
-  } finally {
-    for (const cluster of clusters) await cluster.stop();
-  }
-}
-
-async function measureGroups(context: RunContext): Promise<Turns[string]> {
-  const { defer } = context;
-  const systems = await startAll(variants, context, async (name, directory) => {
-    const cluster = await StreamsCluster.start(directory, 3);
-    defer(() => cluster.stop());
-    const client = await connect(cluster.addresses);
-    defer(() => client.close());
-    // A stateless gateway would write through a random node, and be much faster if that is the leader.
-    const streams = await Streams.open(client);
-    defer(() => streams.close());
-    await createStreams(streams, 'idle/', 1000);
-    for (let group = 0; name === 'changed' && group < 10; group += 1) {
-      const worker = await streams.consume(`g${group}`, { prefix: `g${group}/` }, () => {});
-      await worker.close();
-    }
-    return streams;
-  });
-  return turnsOf(context, systems, 16, (streams) =>
-    rateOf((stream) => streams.append(`idle/${stream}`, job), 1000, 256, turnMs),
-  );
 }
