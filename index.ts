@@ -54,7 +54,7 @@ export type { ScheduleOptions, Tick } from './streams/workers/schedule.js';
 export type { ConsumeOptions, Delivery, StreamWorker } from './streams/workers/worker-options.js';
 
 /**
- * Checks a data directory: every segment, every checksum and the chain. It writes nothing. Rejects with
+ * Verifies the segments, checksums and hash chain of a data directory, without modifying it. Rejects with
  * DIRECTORY_IN_USE while the node is running.
  *
  * ```js

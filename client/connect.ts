@@ -11,16 +11,18 @@ import type { ClientIdentity } from './transport/grpc-transport.js';
 import type { CallOptions } from '../common/call-scope.js';
 import { callOptionTypes } from '../common/call-scope.js';
 
+/** Options of `connect`. */
 export interface ConnectOptions extends CallOptions, ClientIdentity {
-  /** The expected cluster id. The client refuses any other cluster. */
+  /** The expected cluster ID. If it is set, the client refuses any other cluster. */
   readonly clusterId?: string;
   /** Logger for connections and leader changes, such as a pino logger. By default, nothing is logged. */
   readonly logger?: Logger;
 }
 
 /**
- * Connects to the cluster that has a node at one of the addresses (`host:port`, in an array or separated
- * by commas). With `secret`, the port defaults to 7609. Rejects with UNAVAILABLE if none replies within `timeoutMs`, 10 s by default.
+ * Connects to a cluster. `cluster` has the `host:port` addresses of one or more nodes, in an array or separated by
+ * commas. With `secret`, the port defaults to 7609. Rejects with UNAVAILABLE if no node replies within `timeoutMs`
+ * (10 s by default).
  *
  * ```js
  * import { connect } from '@loglog/loglog';

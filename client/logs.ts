@@ -10,20 +10,26 @@ import { routeTo } from './calls.js';
 import { changeLog, createLog, deleteLog, findLog, listLogs, moveCompleted } from './catalogue.js';
 import type { ClusterView } from './cluster-view.js';
 
+/** Options of `logs.create`. */
 export interface CreateLogOptions extends CallOptions {
-  /** 1, 3 or 5. By default 3, or 1 in a cluster of fewer nodes. */
+  /** The number of replicas: 1, 3 or 5. The default is 3, or 1 in a cluster of fewer than three nodes. */
   readonly replicaCount?: number;
-  /** By default, the reachable nodes with the fewest replicas, in different zones. */
+  /**
+   * The IDs of the nodes to hold the replicas. By default, the reachable nodes with the fewest replicas are chosen, in
+   * different zones.
+   */
   readonly nodes?: readonly string[];
-  /** By default, the log keeps every entry. */
+  /** The log's size and age limits. By default, it keeps every entry. */
   readonly retention?: LogRetention;
 }
 
+/** Options of `logs.move`. */
 export interface MoveLogOptions extends CallOptions {
   /** Called repeatedly while the log is being copied. */
   readonly onProgress?: (log: LogInfo) => void;
 }
 
+/** Options of `logs.adopt`. */
 export interface AdoptLogOptions extends MoveLogOptions {
   /** Abandons the log that has the same name, including any entries that the adopted replica lacks. */
   readonly replace?: boolean;
@@ -80,8 +86,8 @@ export class Logs {
   }
 
   /**
-   * Creates a log and resolves when it accepts appends. Returns an existing log of that name, or rejects
-   * with CHANGE_REJECTED if it conflicts with the options.
+   * Creates a named log, and resolves when it accepts appends. If the log already exists, the call returns it, or
+   * rejects with CHANGE_REJECTED if its settings conflict with the options.
    *
    * ```js
    * const { nodes } = await client.logs.create('clicks', { retention: { retainBytes: 10e9 } });
@@ -100,8 +106,8 @@ export class Logs {
   }
 
   /**
-   * The logs that this client may use, and the nodes. With `linearizable: false`, the list needs no quorum
-   * and may be outdated.
+   * Lists the named logs that this client has permission to use, and the nodes of the cluster. With `linearizable:
+   * false`, the call needs no quorum, but the result may be stale.
    *
    * ```js
    * const { logs } = await client.logs.list();

@@ -9,8 +9,9 @@ import type { OptionTypes } from './option-types.js';
 import { optionTypes } from './option-types.js';
 import { assert, LogLogError } from '../proto/errors.js';
 
+/** The timeout and cancellation options that most calls accept. */
 export interface CallOptions {
-  /** How long the call may take, in milliseconds. */
+  /** The timeout of the call in milliseconds, including retries. It is 30 s unless the call states another default. */
   readonly timeoutMs?: number;
   /** Aborting it cancels the call. */
   readonly signal?: AbortSignal;

@@ -1,15 +1,17 @@
-/** The backlog of a consumer group. The console's page imports this, so it uses no Node.js API. */
+// The console's page imports this module, so it uses no Node.js API.
+
+/** The backlog of a consumer group. */
 
 export interface GroupLag {
-  /** Streams with unacknowledged appends that are waiting for a worker or for a retry. */
+  /** The number of streams with unacknowledged appends that are waiting for a worker or for a retry. */
   readonly pending: number;
-  /** Streams that a worker is handling. */
+  /** The number of streams that workers are handling. */
   readonly leased: number;
-  /** Streams that have stopped at an append which reached the attempt limit. */
+  /** The number of streams that have stopped at an append which reached the attempt limit. */
   readonly parked: number;
-  /** Pending or leased streams whose next append has failed before. */
+  /** The number of pending or leased streams whose next append has failed before. */
   readonly retrying: number;
-  /** Appends that were skipped at the attempt limit, and not yet retried or discarded. */
+  /** The number of appends that were skipped at the attempt limit, and not yet retried or discarded. */
   readonly deadLetters: number;
   /** Unacknowledged data, including that of parked streams. */
   readonly pendingBytes: number;

@@ -1,10 +1,10 @@
-/** Where a node logs to. A pino logger fits; `quiet`, the default, discards everything. */
+/** A structured logger for nodes, clients and state machines. A pino logger satisfies this interface. */
 export interface Logger {
   /** Logs details for diagnosis. */
   debug(fields: object, message: string): void;
   /** Logs a normal event, such as a change of the leader. */
   info(fields: object, message: string): void;
-  /** Logs a problem that LogLog survives. */
+  /** Logs a problem that does not stop LogLog. */
   warn(fields: object, message: string): void;
   /** Logs a failure, such as one that stops a node. */
   error(fields: object, message: string): void;

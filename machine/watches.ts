@@ -12,8 +12,9 @@ import type { StateStore } from './store/state-store.js';
 /** Keys in one notification. */
 export const changedKeysMax = 10_000;
 
+/** Options of `machine.watch`. */
 export interface WatchOptions {
-  /** Reports only changes of keys that start with it. Requires the key-value store. */
+  /** Reports only changes of keys with this prefix; all changes by default. It requires the key-value store. */
   readonly prefix?: string | undefined;
   /** Aborting it ends the loop. */
   readonly signal?: AbortSignal | undefined;
@@ -24,10 +25,11 @@ export const watchOptionTypes: OptionTypes<WatchOptions> = {
   signal: optionTypes.signal,
 };
 
+/** A notification of `machine.watch`. */
 export interface StateChange {
   /**
-   * The keys that were set or deleted since the last notification. Undefined if anything may have changed: in the first
-   * notification, after the store was rebuilt, beyond 10,000 keys, and for other stores.
+   * The keys that were set or deleted since the last notification. It is undefined if any key may have changed: in the
+   * first notification, after the store was rebuilt, if more than 10,000 keys changed, and always with a custom store.
    */
   readonly keys: readonly string[] | undefined;
 }

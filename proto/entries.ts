@@ -51,7 +51,7 @@ const sharedCopyBytes = 2 ** 12;
 
 const noBytes = new ArrayBuffer(0);
 
-/** One entry as a reader sees it. */
+/** An entry of the log, as `client.read` yields it. */
 export interface Entry {
   /** The entry's position in the log, in bytes. It never changes, and identifies the entry. */
   readonly offset: number;

@@ -38,7 +38,7 @@ export type Outcome = 'none' | 'unknown';
  */
 export type Retry = 'safe' | 'may-duplicate' | 'no';
 
-/** How a command ends (cli/shared/output.ts gives the numbers). */
+/** The category of an error, which determines the exit status of the `loglog` command. */
 export type ExitKind =
   'failed' | 'usage' | 'unavailable' | 'deadline' | 'unknown' | 'conflict' | 'denied' | 'trimmed';
 
@@ -64,8 +64,8 @@ const facts = (
 });
 
 /**
- * What each code means, and what to do about it. The outcome is `none` (nothing happened, and nothing
- * will) unless the code says otherwise; the client has already retried until its deadline.
+ * All error codes, each with its meaning and remedy. The outcome is `none` (the call had no effect, and never will)
+ * unless the code says otherwise. The client has already retried a transient failure until its deadline.
  */
 export const errorCodes = {
   // Invalid requests.
@@ -104,7 +104,7 @@ export const errorCodes = {
 
   /** The membership change is invalid or not yet possible. See the message. */
   CHANGE_REJECTED: facts('FAILED_PRECONDITION', 'no', 'conflict'),
-  /** Entries were appended after `expect`. Read up to `end` and reevaluate. Also a key with another version. */
+  /** Entries were appended after `expect`. Read up to `end` and reevaluate. For a key, its version differs. */
   CONDITION_FAILED: facts('FAILED_PRECONDITION', 'no', 'conflict'),
   /** `expect` is past `end`. Use an offset returned by this log. */
   CONDITION_AHEAD: facts('FAILED_PRECONDITION', 'no', 'conflict', { retryable: true }),
@@ -212,8 +212,10 @@ export const errorCodes = {
   /** LogLog has a bug; please report it. The outcome may be unknown. */
   INTERNAL: facts('INTERNAL', 'safe', 'failed', { retryable: false }),
 } as const satisfies Record<string, CodeFacts>;
+/** The stable code of a `LogLogError`. `errorCodes` describes each one. */
 export type ErrorCode = keyof typeof errorCodes;
 
+/** The leader of a log, as far as the reporting node knows. */
 export interface LeaderHint {
   /** The leader's node ID. */
   readonly id: string;
@@ -237,8 +239,8 @@ export interface ErrorExtras {
 }
 
 /**
- * Every failure of LogLog. `code` says what happened (see `errorCodes`), `outcome` whether the request
- * has taken effect, and `retry` whether to send it again.
+ * The class of all LogLog errors. `code` says what happened (see `errorCodes`), `outcome` whether the call may have
+ * taken effect, and `retry` whether it is safe to retry.
  *
  * ```js
  * import { connect, LogLogError } from '@loglog/loglog';
@@ -250,7 +252,7 @@ export interface ErrorExtras {
  *   await client.append('too late', { expect: end });
  * } catch (error) {
  *   if (!(error instanceof LogLogError) || error.code !== 'CONDITION_FAILED') throw error;
- *   console.log(`somebody else has appended: the log ends at ${error.end}`);
+ *   console.log(`another client has appended: the log ends at ${error.end}`);
  * }
  * await client.close();
  * ```

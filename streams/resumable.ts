@@ -6,35 +6,43 @@ import type { PipeStartOption, StreamPipeOptions } from './api/call-arguments.js
 import { createTypes, endsOnSignal, invalid, startsAt } from './api/call-arguments.js';
 import type { Streams } from './streams.js';
 
+/** Options of `createResumableStreamContext`. */
 export interface ResumableOptions {
   /** The `streams` of `open`, in which the replies are stored. */
   readonly streams: Streams;
   /** Keeps the process alive until a reply is stored, such as `after` of Next.js. A long-running server needs none. */
   readonly waitUntil?: ((promise: Promise<unknown>) => void) | null | undefined;
-  /** A reply is the stream `PREFIX/ID`; `resumable-stream` by default. */
+  /** The path prefix of the replies, which are stored as the streams `PREFIX/ID`; `resumable-stream` by default. */
   readonly keyPrefix?: string | undefined;
-  /** How long a reply is kept after its last use; one day by default. */
+  /** How long a reply is kept after its last use, in seconds; one day by default. */
   readonly ttlSeconds?: number | undefined;
-  /** How long after the failure of its producer a reply ends with an error; 10 s by default. */
+  /**
+   * The time from the failure of a reply's producer until the reply ends with an error, in milliseconds; 10 s by
+   * default.
+   */
   readonly leaseMs?: number | undefined;
 }
 
-type MakeStream = () => ReadableStream<string>;
+/** Starts producing a reply, and returns its text as a stream. */
+export type MakeStream = () => ReadableStream<string>;
 
-/** `skipCharacters` is the length of the text that the reader already has. */
+/**
+ * Produces and resumes streamed replies. In each method, `skipCharacters` is the length of the text that the reader
+ * already has.
+ */
 export interface ResumableStreamContext {
-  /** Produces the reply if it is new, and follows it otherwise. Null if it is complete. */
+  /** Starts the reply with `makeStream` if it is new, and follows it otherwise. Resolves with null if it is complete. */
   resumableStream(
     streamId: string,
     makeStream: MakeStream,
     skipCharacters?: number,
   ): Promise<ReadableStream<string> | null>;
-  /** Undefined if there is no such reply, and null if it is complete. */
+  /** Follows a reply. Resolves with undefined if it does not exist, and with null if it is complete. */
   resumeExistingStream(
     streamId: string,
     skipCharacters?: number,
   ): Promise<ReadableStream<string> | null | undefined>;
-  /** Replaces any reply with this id. */
+  /** Starts the reply with `makeStream`, and replaces any reply with this ID. */
   createNewResumableStream(
     streamId: string,
     makeStream: MakeStream,
@@ -66,6 +74,9 @@ const attemptsMax = 4;
 const contentType = 'text/plain; charset=utf-8';
 
 /**
+ * Creates a context that stores streamed replies, such as those of the AI SDK, so that a client can resume one after
+ * it reconnects.
+ *
  * ```js
  * import { open } from '@loglog/loglog';
  * import { createResumableStreamContext } from '@loglog/loglog/resumable';

@@ -7,29 +7,36 @@ import type { Mount } from './http/http.js';
 import { checkOrigins } from './http/origins.js';
 import type { Reducer } from './service/reducer.js';
 
-/** `States` has the type of each reducer's state, by prefix. */
+/** Options of `Streams.open`. `States` maps each reducer's prefix to the type of its state. */
 export interface StreamsOptions<States = Record<string, unknown>> {
   /**
-   * Where this process keeps the streams; with a node, `streams` in its data directory by default. With a client and by
-   * default, or with null, they are in memory, and a restart reads the log again.
+   * The directory in which this process stores the streams. With a node, the default is `streams` in its data
+   * directory. With a client, the default is null, which keeps the streams in memory and rebuilds them from the log
+   * after a restart.
    */
   readonly directory?: string | null;
-  /** False keeps no stream data in this process, and forwards everything to the nodes that serve streams. */
+  /**
+   * Whether this process keeps a replica of the streams; true by default. With false, it forwards every call to the
+   * nodes that serve streams.
+   */
   readonly replica?: boolean;
   /** Authorizes every HTTP request, whether or not the stream exists. Without it, everything is allowed. */
   readonly authorize?: (access: StreamAccess) => Permission | Promise<Permission>;
-  /** How long a long poll waits for something new; 20 s by default. */
+  /** How long a long poll waits for new data, in milliseconds; 20 s by default. */
   readonly longPollMs?: number;
   /**
    * A catch-up response ends with the append that reaches this size, and the client continues at `Stream-Next-Offset`.
    * 256 MiB by default; `Infinity` for no limit. Server memory does not depend on it.
    */
   readonly catchUpBytesMax?: number;
-  /** With tiering, stream data beyond this size leaves the store; 128 MiB by default. */
+  /** With tiering, the bytes of stream data to keep locally; 128 MiB by default. Older data is read from the archive. */
   readonly hotBytes?: number;
   /** Reducers for JSON streams, by path prefix; the longest prefix applies. See `state`. */
   readonly reducers?: { readonly [Prefix in keyof States]: Reducer<States[Prefix]> | null };
-  /** As for `Machine.open`. */
+  /**
+   * Keeps the store, instead of rebuilding it, after the restore or recovery that started this lineage. This is safe
+   * only if no write was lost.
+   */
   readonly acceptLineage?: number;
   /** Logger for failed requests and for the state machine behind the streams; by default that of the node. */
   readonly logger?: Logger;
@@ -50,8 +57,9 @@ export const streamsOptionTypes: OptionTypes<StreamsOptions> = {
   logger: optionTypes.object,
 };
 
+/** Options of `streams.handler` and `streams.fetch`. */
 export interface HandlerOptions {
-  /** The path above all streams; `/v1/stream` by default. */
+  /** The URL path under which the streams are served; `/v1/stream` by default. */
   readonly base?: string;
   /**
    * Other origins whose pages may use the streams, with credentials: `['https://app.example.com']`. By default, all

@@ -19,9 +19,12 @@ export function seededRandom(seed: number): RandomSource {
   };
 }
 
-/** Chance that follows from the seed: use nothing else in a simulation. */
+/**
+ * A seeded random number generator. Use no other source of randomness in a simulation, so that a seed reproduces its
+ * run.
+ */
 export interface Dice {
-  /** An integer from 0 on, and less than `limit`. */
+  /** Returns a random integer from 0 up to, but not including, `limit`. */
   readonly below: (limit: number) => number;
   /** Returns a random item. */
   readonly pick: <Item>(items: readonly Item[]) => Item;

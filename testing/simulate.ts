@@ -16,27 +16,32 @@ import type { SimulatedNode } from './simulated-cluster.js';
 import { SimulatedCluster } from './simulated-cluster.js';
 import { Witness } from './witness.js';
 
+/** Options of `simulate`. */
 export interface SimulateOptions<Result> {
-  /** Called for each replica, and again when its process is restarted: what is not in the store is lost then. */
+  /**
+   * Returns the options of the machine. It is called for each replica, and again after each simulated restart, which
+   * discards any state outside the store.
+   */
   readonly machine: () => MachineOptions<Result>;
-  /** Draws the next command that some client submits. */
+  /** Generates the next command to submit. */
   readonly command: (dice: Dice) => string | Uint8Array;
   /** Throws if the state violates an invariant. Called after each command, on each replica. */
   readonly check?: (store: KeyValues) => void;
-  /** How many clusters, each with its own seed; 100 by default. */
+  /** The number of runs, each with a new cluster and its own seed; 100 by default. */
   readonly runs?: number;
   /** The seed of the first run. It is random by default, and reported when a run fails. */
   readonly seed?: number;
-  /** Simulated time of a run; 60 by default. */
+  /** The simulated duration of each run, in seconds; 60 by default. */
   readonly seconds?: number;
 }
 
+/** The result of `simulate`: totals over all runs. */
 export interface Simulated {
   /** The number of commands in all runs. */
   readonly commands: number;
   /** The number of crashes that were injected. */
   readonly crashes: number;
-  /** Failed operations, corrupt bytes and replaced disks. */
+  /** The number of injected disk faults: failed operations, corrupt bytes and replaced disks. */
   readonly diskFaults: number;
   /** The simulated time of all runs, in milliseconds. */
   readonly simulatedMs: number;
@@ -51,6 +56,10 @@ const burstCommandsMax = 10;
 /** Small, so that a run takes snapshots and trims the log. */
 const segmentBytes = 64 * 1024;
 
+/**
+ * Tests a state machine on a simulated cluster of three nodes, with crashes, network faults and disk faults. Time is
+ * virtual, and each run is reproducible from its seed. Rejects if a run fails, and reports that seed.
+ */
 export async function simulate<Result>(options: SimulateOptions<Result>): Promise<Simulated> {
   const { runs = 100, seed = Date.now() % 1_000_000 } = options;
   const total = { commands: 0, crashes: 0, diskFaults: 0, simulatedMs: 0 };

@@ -14,6 +14,7 @@ import type { ClusterView } from '../cluster-view.js';
 import { internal } from '../internal.js';
 import { stallMsMax } from '../timing.js';
 
+/** A consumer's named position in the log, as returned by `client.cursor`. It is replicated with the log. */
 export class Cursor {
   /** The name that was passed to `client.cursor`. */
   readonly name: string;
@@ -26,7 +27,14 @@ export class Cursor {
     this.#within = within;
   }
 
-  /** The last saved offset, or undefined if there is none. `client.read` accepts either as `from`. */
+  /**
+   * Returns the last saved offset, or undefined if there is none. `client.read` accepts either as `from`.
+   *
+   * ```js
+   * const from = await client.cursor('audit').position();
+   * for await (const { data } of client.read({ from })) console.log(data.toString());
+   * ```
+   */
   async position(options: CallOptions = {}): Promise<number | undefined> {
     checkOptions('position', options, callOptionTypes);
     const cursors = await this.#within('reading the cursor', options, (signal) =>
@@ -36,15 +44,28 @@ export class Cursor {
   }
 
   /**
-   * Records that everything before `offset` has been read. A call writes to the log, so save periodically, not
-   * after each entry. A save that would pass only the saves of cursors is skipped.
+   * Records that every entry before `offset` has been processed. Each call writes to the log, so save periodically
+   * rather than after every entry. The write is skipped if only cursor saves lie between the old and the new position.
+   *
+   * ```js
+   * const cursor = client.cursor('audit');
+   * let position;
+   * for await (const { end } of client.read({ from: await cursor.position(), limit: 100 })) position = end;
+   * if (position !== undefined) await cursor.save(position);
+   * ```
    */
   async save(offset: number, options: CallOptions = {}): Promise<void> {
     checkOptions('save', options, callOptionTypes);
     await this.#save(options, checkOffset('offset', offset));
   }
 
-  /** Deletes the position. Call it when the consumer is permanently retired. */
+  /**
+   * Deletes the cursor. Call it when the consumer is permanently retired.
+   *
+   * ```js
+   * await client.cursor('audit').remove();
+   * ```
+   */
   async remove(options: CallOptions = {}): Promise<void> {
     checkOptions('remove', options, callOptionTypes);
     await this.#save(options);

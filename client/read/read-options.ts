@@ -7,19 +7,21 @@ import { LogLogError } from '../../proto/errors.js';
 import { isConsumerCursor } from '../../proto/protective-cursors.js';
 import { checkName } from '../arguments.js';
 
+/** Options of `client.read`. Without any, it reads from the start of the log to its current end. */
 export interface ReadOptions {
-  /** Begin with the first entry at or after this offset; by default where the log begins. */
+  /** Starts at the first entry at or after this offset. The default is `'start'`, the oldest entry in the log. */
   readonly from?: number | 'start' | 'end' | undefined;
   /**
-   * Begin with the first entry from this time on, or at the end if there is none: a Date, milliseconds since 1970, or
-   * text as for `loglog tail --since`, such as `'10m'` or `'2026-01-31'`.
+   * Starts at the first entry that was appended at or after this time, or at the end if there is none. It accepts a
+   * Date, Unix time in milliseconds, or text as for `loglog tail --since`, such as `'10m'` or `'2026-01-31'`.
    */
   readonly since?: Date | number | string | undefined;
-  /** Begin this many entries before `to`, or before the end of the log. Entries still come in log order. */
+  /** Starts this many entries before `to`, or before the end of the log. Entries are still returned in log order. */
   readonly last?: number | undefined;
   /**
-   * Resume at the cursor of this name, and save the progress there. An entry is done when the loop asks for the next, so
-   * delivery is at least once. `from`, `since` and `last` apply only if the cursor does not exist yet.
+   * Resumes at the cursor with this name, and saves the progress to it. An entry counts as processed when the loop
+   * requests the next one, so delivery is at least once. `from`, `since` and `last` apply only if the cursor does not
+   * exist yet.
    */
   readonly cursor?: string | undefined;
   /**
@@ -27,29 +29,29 @@ export interface ReadOptions {
    * if the cluster has been restored or recovered since.
    */
   readonly lineage?: number | undefined;
-  /** End before the first entry at or after this offset. */
+  /** Stops before the first entry at or after this offset. */
   readonly to?: number | undefined;
-  /** End after this many entries. */
+  /** Stops after this many entries; unlimited by default. */
   readonly limit?: number | undefined;
   /**
-   * With `hide`, skip the records that streams, keys, jobs and state machines keep in the log. They do not count toward
-   * `limit` or `last`. The default, `raw`, returns every entry.
+   * `hide` skips the records that streams, keys, jobs and state machines keep in the log. Skipped records do not count
+   * toward `limit` or `last`. The default, `raw`, returns every entry.
    */
   readonly records?: 'raw' | 'hide' | undefined;
-  /** Continue with later entries, forever. By default reading stops at the current end. */
+  /** Waits for new entries indefinitely. By default, reading stops at the current end of the log. */
   readonly follow?: boolean | undefined;
-  /** The id of the one node to read from. By default any node, and another when that one fails. */
+  /** The ID of the only node to read from. By default, the reader uses any node, and fails over to another. */
   readonly node?: string | undefined;
   /** Bytes to request from a node per page; 1 MiB by default. */
   readonly pageBytes?: number | undefined;
   /**
-   * Verify the digest of every batch and the hash chain between them, as well as checksums. This detects
-   * entries that were altered on a node's disk, and takes more CPU time.
+   * Verifies the digest of every batch and the hash chain between batches, in addition to the checksums. This detects
+   * entries that were altered on a node's disk, but takes more CPU time. False by default.
    */
   readonly verify?: boolean | undefined;
   /**
-   * Called each time the loop has processed every entry before `end`, where the log ended as far as
-   * the node knew. With `follow`, this is how a state machine learns that it is up to date.
+   * Called each time the loop has processed all entries that the node knew to be committed. `end` is the offset after
+   * them. With `follow`, use it to learn that the consumer is up to date.
    */
   readonly onCaughtUp?: ((end: number) => void) | undefined;
   /** Aborting it ends the iteration. */

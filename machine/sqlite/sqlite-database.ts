@@ -2,7 +2,7 @@
 import { LogLogError } from '../../proto/errors.js';
 import { StoreFailure } from '../failures.js';
 
-/** What both libraries have in common, and `apply` gets. */
+/** The database that `apply` receives as `store`. It has the methods that `node:sqlite` and `better-sqlite3` share. */
 export interface SqliteDatabase {
   /** Executes one or more statements without parameters. */
   exec(sql: string): unknown;
@@ -12,6 +12,7 @@ export interface SqliteDatabase {
   close(): void;
 }
 
+/** A prepared statement of `node:sqlite` or `better-sqlite3`. */
 export interface SqliteStatement {
   /** Executes the statement with these parameters. */
   run(...values: unknown[]): unknown;

@@ -59,7 +59,7 @@ const schema = `
 type RecordStatements = Readonly<Record<'offset' | 'metadata', SqliteStatement>>;
 
 /**
- * Keeps the state of a machine in a SQLite database: the option `store` of `Machine.open`.
+ * Returns a value for the option `store` of `Machine.open` that keeps the state in the SQLite database at `path`.
  *
  * ```js
  * import { Machine, Node, sqliteStore } from '@loglog/loglog';
@@ -83,12 +83,13 @@ export function sqliteStore(path: string): (owner: string) => Promise<SqliteStor
   return (owner) => SqliteStore.open(path, owner);
 }
 
+/** A state store in a SQLite database. Create it with `sqliteStore`. */
 export class SqliteStore implements StateStore<SqliteDatabase> {
   /** The offset before which all commands are applied. */
   applied: number;
   /** The machine's own data, such as its version, which is saved atomically with `applied`. */
   metadata: StateMetadata;
-  /** Absent for an in-memory database, which has no second connection. */
+  /** Hashes the state for the comparison of replicas. Absent for an in-memory database, which has no second connection. */
   readonly digest?: () => Generator<void, string>;
   readonly #Database: SqliteConstructor;
   /** An in-memory database cannot load a snapshot, so it continues in a temporary file after a restore. */
@@ -114,7 +115,10 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
   /** The last size that could be measured. */
   #bytes = 0;
 
-  /** Throws CONFIG_INVALID without a library, DIRECTORY_IN_USE, and WRONG_CLUSTER for the state of another machine. */
+  /**
+   * Opens the database. Rejects with CONFIG_INVALID if no SQLite library is available, with DIRECTORY_IN_USE if
+   * another replica has it open, and with WRONG_CLUSTER if it belongs to another machine.
+   */
   static async open(path: string, owner: string): Promise<SqliteStore> {
     const Database = await findLibrary();
     let lock: StoreLock | undefined;
@@ -250,7 +254,7 @@ export class SqliteStore implements StateStore<SqliteDatabase> {
     }
   }
 
-  /** The new database takes the place of the old one at once, with the offset that it reflects. */
+  /** Atomically replaces the database with a snapshot, and sets `applied` to the snapshot's offset. */
   async restore(
     pieces: AsyncIterable<Buffer>,
     applied: number,

@@ -4,6 +4,7 @@ import type { OrderedKeys } from '../index/key-index.js';
 import type { CachedValue, DecodedJson } from './decoded-values.js';
 import type { KeyRange, Value } from './store-values.js';
 
+/** Options of `store.entries`, which select a range of keys. By default, it returns all keys. */
 export interface Entries extends KeyRange {
   /** Only keys with this prefix. */
   readonly prefix?: string | undefined;
@@ -13,9 +14,9 @@ export interface Entries extends KeyRange {
   readonly limit?: number | undefined;
 }
 
-/** What `apply` can do with the state. Only `apply` can change it. */
+/** The default state of a machine: an ordered key-value store. Only `apply` and `migrate` can change it. */
 export interface KeyValues {
-  /** Undefined if there is no such key. A JSON value has the type that it was set with. */
+  /** Returns the value, or undefined if the key does not exist. `Kind` is not checked at run time. */
   get<Kind extends Value = Value>(key: string): Kind | undefined;
   /** Returns whether the key exists. */
   has(key: string): boolean;

@@ -1,15 +1,16 @@
 /** Where a machine keeps its state, and what that state reflects. */
 import type { LogLogError } from '../../proto/errors.js';
 
-/** What a state was derived from, besides its offset. */
+/** The machine's own data, which a store saves atomically with the applied offset. */
 export interface StateMetadata {
   /** The history of the log. Absent in a new store, and in one written by version 0.1.0. */
   readonly lineage?: number | undefined;
   /** The hash chain value at the end of the last batch that was read. Absent before version 0.6.0. */
   readonly point?: { readonly end: number; readonly chain: string } | undefined;
   /**
-   * Why the state may not replace the commands in the log: it comes from a store without metadata, has differed from
-   * another replica, or was found to have commands that the log has lost.
+   * Set if this state must not be used for automatic snapshots. It is `unproven` if it comes from a store without
+   * metadata, `diverged` if it has differed from another replica, and `ahead` if it has commands that the log has
+   * lost.
    */
   readonly doubt?: 'unproven' | 'diverged' | 'ahead' | undefined;
   /** The version of the state: 1 until `Machine.upgrade` raises it. */
@@ -27,10 +28,11 @@ export interface StateMetadata {
 
 export const initialMetadata: StateMetadata = { version: 1 };
 
+/** The interface of a custom store for the state of a machine. See the option `store` of `Machine.open`. */
 export interface StateStore<State> {
-  /** What `apply` reads and changes. */
+  /** The object that `apply` receives as `store`. */
   readonly state: State;
-  /** The state has every command before this offset of the log, and no other. */
+  /** The log offset up to which the state is current. It reflects every command before this offset, and no later one. */
   readonly applied: number;
   /**
    * The value last passed to `advance` or `restore`, saved atomically with `applied`; `{ version: 1 }` in a
@@ -38,24 +40,27 @@ export interface StateStore<State> {
    * revert, and once it has been reopened, its replica writes no automatic snapshots.
    */
   readonly metadata?: StateMetadata;
-  /** The approximate size of a snapshot. Without it, deleting much of the state frees no log until more is written. */
+  /**
+   * The approximate size of a snapshot, in bytes. Without it, deleting much of the state frees no space in the log
+   * until more commands are written.
+   */
   readonly bytes?: number;
   /**
    * A store that verifies its content calls the listener when it finds damage, or at once if it has found some. The
    * machine then rebuilds it with `restore`. Until then, the store must neither change its files nor return their content.
    */
   onDamage?(listener: (reason: LogLogError) => void): void;
-  /** Whatever `change` throws, the state is as before. */
+  /** Runs `change` atomically. If it throws, the state must be unchanged. */
   transact<Result>(change: () => Result): Result;
   /**
-   * Every command before the offset has been applied. The store may write that later, and may return a promise
-   * when it has to catch up with writing first.
+   * Records that every command before the offset has been applied. The store may persist this later. To apply
+   * backpressure while it writes, it can return a promise.
    */
   advance(offset: number, metadata?: StateMetadata): Promise<void> | undefined;
   /**
-   * A snapshot of the state as of this call, in pieces that `restore` can read. Commands may be applied meanwhile.
-   * One snapshot is taken at a time, and may be abandoned. A piece is copied before the next one is requested, and is
-   * never changed.
+   * Returns a snapshot of the state as of this call, in pieces that `restore` can read. Commands may be applied
+   * between pieces. The machine takes one snapshot at a time, and may abandon it. It copies each piece before it
+   * requests the next, and never modifies one.
    */
   copy(): Generator<Buffer, void>;
   /**
@@ -65,8 +70,8 @@ export interface StateStore<State> {
    */
   digest?(): Generator<void, string>;
   /**
-   * Replaces the state. Until it has resolved, also after a restart, the state is empty and `applied` is 0. The store
-   * may keep the pieces.
+   * Replaces the state with a snapshot. Until the call has resolved, the state must be empty and `applied` must be 0,
+   * also after a crash. The store may retain the buffers.
    */
   restore(pieces: AsyncIterable<Buffer>, applied: number, metadata?: StateMetadata): Promise<void>;
   /** Resolves when everything that was applied is on the disk. Rejects if that has failed. */

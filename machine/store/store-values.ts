@@ -10,9 +10,9 @@ import { encoded, HeapBytes } from './decoded-values.js';
 export type Value = string | number | boolean | null | Uint8Array | readonly unknown[] | object;
 
 export interface KeyRange {
-  /** The first key, or the first that begins like this. */
+  /** The inclusive lower bound of the keys. */
   readonly from?: string | undefined;
-  /** The first key that is not in the range any more. */
+  /** The exclusive upper bound of the keys. */
   readonly to?: string | undefined;
 }
 

@@ -7,16 +7,17 @@ import { LogLogError } from '../../proto/errors.js';
 import { msMax, nameBytesMax, valueBytesMax } from '../core/limits.js';
 import type { EncodedValue } from './operations.js';
 
+/** Options of the methods of `keys`. Each method accepts only some of them. */
 export interface KeyOptions {
-  /** The key expires after this time. Without it, `set` stores a key that never expires. */
+  /** The time to live in milliseconds. By default, `set` stores a key that never expires. */
   readonly ttlMs?: number | undefined;
-  /** Makes `set` keep the expiry that the key has. `ttlMs` then applies only if it has none. */
+  /** Makes `set` keep the key's current expiry. `ttlMs` then applies only if the key has none. False by default. */
   readonly keepTtl?: boolean | undefined;
   /** The version that the key must have, or null if it must be absent. */
   readonly expect?: number | null;
-  /** What `increment` adds; 1 by default. It may be negative. */
+  /** The amount that `increment` adds; 1 by default. It may be negative. */
   readonly by?: number | undefined;
-  /** `watch` calls it once, when the loop has processed the initial entries, even if there are none. */
+  /** Called once by `watch`, when the loop has processed the keys that existed at its start, even if there were none. */
   readonly onCaughtUp?: (() => void) | undefined;
   /** Aborting it ends the call. A write that has begun may still take effect. */
   readonly signal?: AbortSignal | undefined;

@@ -9,14 +9,15 @@ import { callOf, resultOf } from '../service/record-client.js';
 import { decodeValue } from './key-arguments.js';
 import type { FoundKey } from './operations.js';
 
+/** A key with its value, version and expiry. */
 export interface KeyEntry<Kind = Value> {
   /** The full name of the key, including its prefix. */
   readonly key: string;
-  /** Bytes are a Buffer. */
+  /** The stored value. Binary data is returned as a Buffer. */
   readonly value: Kind;
-  /** Every write gives the key a version that is greater than any earlier one, of any key. */
+  /** The version to pass as `expect`. Every write assigns a version that is greater than all earlier ones, of any key. */
   readonly version: number;
-  /** The time until the key expires; undefined if it never does. */
+  /** The remaining time to live in milliseconds; undefined if the key never expires. */
   readonly ttlMs: number | undefined;
 }
 

@@ -44,9 +44,12 @@ const derivations: Readonly<Record<KeyWrite, Derivation | undefined>> = {
 };
 
 /**
- * Every write is synced on a quorum before it resolves, and takes effect once. The calls of one process on one key take
- * effect in their order, whether or not they are awaited, and so do all of its writes, except updates and the writes
- * that wait for a contended one.
+ * A linearizable key-value store with expiry, counters and compare-and-set. Every write takes effect once, and is
+ * synced on a quorum before it resolves.
+ *
+ * The calls of one process on one key take effect in the order in which they were made, whether or not they are
+ * awaited. Its writes of different keys also keep their order, except for `update` and for writes that wait behind a
+ * contended `update`.
  *
  * ```js
  * import { open } from '@loglog/loglog';
@@ -59,6 +62,8 @@ const derivations: Readonly<Record<KeyWrite, Derivation | undefined>> = {
  * for await (const { key } of keys.list('session/')) await keys.delete(key);
  * await close();
  * ```
+ *
+ * The examples of the methods continue with these `keys`.
  */
 export class Keys {
   /** For the stores. */
@@ -77,7 +82,14 @@ export class Keys {
     this.#updates = new KeyUpdates(client, this.#results, this[internal]);
   }
 
-  /** Resolves with undefined if the key is absent or has expired. */
+  /**
+   * Resolves with the key's value, version and expiry, or with undefined if the key is absent or has expired.
+   *
+   * ```js
+   * const entry = await keys.get('user/7');
+   * if (entry !== undefined) console.log(entry.value, entry.version);
+   * ```
+   */
   async get<Kind = Value>(
     key: string,
     options?: Pick<KeyOptions, 'signal'>,
@@ -94,7 +106,15 @@ export class Keys {
     }
   }
 
-  /** Replaces the value and, without `keepTtl`, the expiry. Rejects with CONDITION_FAILED if `expect` does not hold. */
+  /**
+   * Stores a JSON value or bytes, and resolves with the new version. It also replaces the expiry, unless `keepTtl` is
+   * set. Rejects with CONDITION_FAILED if the key does not have the version `expect`.
+   *
+   * ```js
+   * const { version } = await keys.set('user/7', { name: 'Ada' }, { ttlMs: 60_000 });
+   * await keys.set('user/7', { name: 'Ada Lovelace' }, { expect: version }); // compare-and-set
+   * ```
+   */
   async set(
     key: string,
     value: Value,
@@ -116,7 +136,15 @@ export class Keys {
     }
   }
 
-  /** Adds to an integer. An absent key counts as 0. `ttlMs` applies only if the key has no expiry yet. */
+  /**
+   * Atomically adds `by` to an integer, and resolves with the new entry. An absent key counts as 0. `ttlMs` applies
+   * only if the key has no expiry yet.
+   *
+   * ```js
+   * const { value } = await keys.increment('hits/user-7', { ttlMs: 60_000 });
+   * if (value > 100) console.log('too many requests');
+   * ```
+   */
   async increment(
     key: string,
     options: Pick<KeyOptions, 'ttlMs' | 'by' | 'signal'> = {},
@@ -134,9 +162,13 @@ export class Keys {
   }
 
   /**
-   * Replaces the value atomically with what `change` returns, and resolves with that. `change` gets undefined for an absent
-   * key. It runs again if another process has written meanwhile, so it must be synchronous and have no side effects. The key
-   * keeps its expiry, and `ttlMs` applies only if it has none.
+   * Atomically replaces the value with the result of `change`, and resolves with the new value. `change` receives
+   * undefined for an absent key. It is called again if another process writes the key concurrently, so it must be
+   * synchronous and have no side effects. The key keeps its expiry, and `ttlMs` applies only if it has none.
+   *
+   * ```js
+   * const highest = await keys.update('high-score', (score = 0) => Math.max(score, 42));
+   * ```
    */
   async update<Kind = Value>(
     key: string,
@@ -161,7 +193,14 @@ export class Keys {
     }
   }
 
-  /** Resolves with whether the key existed. Rejects with CONDITION_FAILED if `expect` does not hold. */
+  /**
+   * Deletes a key, and resolves with whether it existed. Rejects with CONDITION_FAILED if the key does not have the
+   * version `expect`.
+   *
+   * ```js
+   * const existed = await keys.delete('user/7');
+   * ```
+   */
   async delete(key: string, options: Pick<KeyOptions, 'expect' | 'signal'> = {}): Promise<boolean> {
     checkKey(key);
     checkOptions('keys.delete', options, keyOptionTypes.delete);
@@ -175,7 +214,14 @@ export class Keys {
     }
   }
 
-  /** Yields the keys with the prefix in order. It reads them in pages, so it may or may not see a later write. */
+  /**
+   * Yields the keys that start with `prefix`, in order. It reads them in pages, so the result is not a snapshot, and
+   * may include concurrent writes.
+   *
+   * ```js
+   * for await (const { key, value } of keys.list('user/')) console.log(key, value);
+   * ```
+   */
   async *list<Kind = Value>(
     prefix = '',
     options?: Pick<KeyOptions, 'signal'>,
@@ -203,9 +249,19 @@ export class Keys {
   }
 
   /**
-   * Yields the keys with the prefix, and then their changes. The value is undefined once a key is deleted or has expired. It
-   * may skip values that were replaced, but never goes back, and always reaches the latest. Aborting the signal or closing
-   * LogLog ends the loop, except that `AbortSignal.timeout()` throws DEADLINE.
+   * Yields the keys that start with `prefix`, and then their changes. `value` is undefined for a key that was deleted
+   * or has expired. Intermediate values may be skipped, but values arrive in order, and the latest one always arrives.
+   *
+   * Aborting `signal` or closing LogLog ends the loop without an error, except that an expired `AbortSignal.timeout()`
+   * throws DEADLINE.
+   *
+   * ```js
+   * await keys.set('flags/beta', true);
+   * for await (const { key, value } of keys.watch('flags/')) {
+   *   console.log(key, value ?? 'deleted');
+   *   break; // without it, the loop waits for changes
+   * }
+   * ```
    */
   watch<Kind = Value>(
     prefix = '',

@@ -12,25 +12,33 @@ import type { LocalTurns } from './lock-request.js';
 import { LockRequest } from './lock-request.js';
 import { nameBytesMax } from '../core/limits.js';
 
+/** A held lock, as the callback of `locks.request` receives it. */
 export interface Lock {
   /** The name that was passed to `request`. */
   readonly name: string;
   /** Always `exclusive`. It exists for compatibility with the Web Locks API. */
   readonly mode: 'exclusive';
-  /** Greater than that of every earlier holder. A resource that remembers the highest one can reject a stale holder. */
+  /**
+   * A fencing token, which is greater than that of every earlier holder. A resource that remembers the highest one can
+   * reject a stale holder.
+   */
   readonly fence: number;
   /** Aborted when the lease may have expired, so that another process may hold the lock. */
   readonly signal: AbortSignal;
 }
 
+/** Options of `locks.request`. */
 export interface LockOptions {
-  /** The only mode. */
+  /** The lock mode. Only `exclusive`, the default, is supported. */
   readonly mode?: 'exclusive' | undefined;
   /** Aborting it ends the wait. It has no effect once the lock is held. */
   readonly signal?: AbortSignal | undefined;
-  /** Does not wait: the callback receives null if the lock is taken. */
+  /** If true, the request does not wait, and the callback receives null if the lock is taken. False by default. */
   readonly ifAvailable?: boolean | undefined;
-  /** How long the lock outlives a process that has died or is blocked; 10 s by default. */
+  /**
+   * How long the lock stays held after its process has died or blocked, in milliseconds. It can be from 1 s to 1 day,
+   * and is 10 s by default.
+   */
   readonly leaseMs?: number | undefined;
 }
 
@@ -53,6 +61,7 @@ const lockOptionTypes: OptionTypes<LockOptions> = {
   },
 };
 
+/** Cluster-wide exclusive locks with leases, modeled on the Web Locks API. Use the property `locks` of `open`. */
 export class Locks {
   /** For `createBackend`. */
   readonly [internal]: RecordClient;

@@ -9,7 +9,7 @@ import type { LogState } from './log-state.js';
 export interface Coverage {
   /** The state machines that cannot be rebuilt, by name. */
   readonly missingMachines: readonly string[];
-  /** Whether they are missing because the copy was interrupted, and not because an operator has trimmed the log. */
+  /** True if the machines are missing because the copy was interrupted, rather than because the log was trimmed. */
   readonly isPartial: boolean;
 }
 

@@ -63,15 +63,15 @@ export interface Problem {
   readonly reason: string;
 }
 
-/** Each missing machine is also one of the `problems`. */
+/** The result of `verifyDirectory`. Each state machine in `missingMachines` is also reported in `problems`. */
 export interface VerifyReport extends Coverage {
   /** Whether `problems` is empty. */
   readonly ok: boolean;
-  /** Null if the identity cannot be read. */
+  /** The cluster's ID. Null if the identity file cannot be read. */
   readonly clusterId: string | null;
-  /** Null if the identity cannot be read, and for a backup. */
+  /** The node's ID. Null for a backup, and if the identity file cannot be read. */
   readonly nodeId: string | null;
-  /** Null if the identity cannot be read. */
+  /** The cluster's name. Null if the identity file cannot be read. */
   readonly clusterName: string | null;
   /** The identity of the log's history, which a restore or recovery replaces. Null if it cannot be read. */
   readonly lineage: number | null;

@@ -8,8 +8,9 @@ import { invalid } from './host-port.js';
 
 export interface SecurityOptions {
   /**
-   * PEM files or text for TLS, on all ports of the node. Files are read again when they change. With `ca`, clients need a
-   * certificate that it has signed, unless `access` lets them in otherwise; nodes always need one.
+   * PEM files or text that enable TLS on all ports of the node. Files are reloaded when they change. With `ca`, a
+   * client needs a certificate signed by that CA, unless the access file accepts other credentials. Other nodes always
+   * need one.
    */
   readonly tls?: TlsPaths;
   /**

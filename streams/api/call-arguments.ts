@@ -23,29 +23,43 @@ import { streamAppends } from '../../proto/buffer-owners.js';
 export type StreamContent = string | Uint8Array | object;
 
 export interface StreamLifetime {
-  /** The stream expires when it has not been read or written for this long. */
+  /** The stream expires when it has not been read or written for this many seconds. By default, it never expires. */
   readonly ttlSeconds?: number | undefined;
   /** The stream expires at this time, whether or not it is used. */
   readonly expiresAt?: Date | undefined;
 }
 
-/** Beyond these, the oldest appends are dropped. They cannot be changed, and forks inherit them. */
+/**
+ * The size and age limits of a stream, beyond which its oldest appends are dropped. They cannot be changed, and
+ * forks inherit them.
+ */
 export interface StreamLimits {
-  /** The stream keeps its newest appends that fit into this size. A larger append is rejected. */
+  /**
+   * The stream keeps the newest appends that fit into this many bytes, and rejects a larger append. There is no limit
+   * by default.
+   */
   readonly maxBytes?: number | undefined;
-  /** Appends are dropped at this age, or up to a sixteenth of it later. */
+  /** Appends are dropped at this age in seconds, or up to a sixteenth of it later. There is no limit by default. */
   readonly maxAgeSeconds?: number | undefined;
 }
 
+/** Options of `streams.create`. */
 export interface StreamCreateOptions extends StreamLifetime, StreamLimits {
   /** The first append, committed together with the stream. It is not appended to a stream that already exists. */
   readonly content?: StreamContent | undefined;
-  /** `application/json` preserves message boundaries, and is the default if `content` is an object. Otherwise `application/octet-stream`. */
+  /**
+   * The content type. `application/json` preserves message boundaries. The default is `application/json` if `content`
+   * is an object, and `application/octet-stream` otherwise.
+   */
   readonly contentType?: string | undefined;
-  /** The stream is closed with an error unless a pipe with `leaseMs` starts within this time. */
+  /**
+   * Closes the stream with an error unless a pipe with `leaseMs` starts within this many milliseconds. By default,
+   * there is no lease.
+   */
   readonly leaseMs?: number | undefined;
 }
 
+/** Options of `streams.fork`. */
 export interface StreamForkOptions extends StreamLifetime {
   /** The offset up to which the fork shares its source's data; the tail by default. */
   readonly at?: string | undefined;
@@ -58,10 +72,14 @@ interface StreamWriteOptions {
   readonly close?: boolean | undefined;
 }
 
+/** Options of `streams.pipe`. */
 export interface StreamPipeOptions extends StreamWriteOptions {
   /** Aborting it closes the source and rejects the pipe. Without `leaseMs`, the stream stays open. */
   readonly signal?: AbortSignal | undefined;
-  /** If the pipe fails, or its process stops for this long, the stream is closed with an error that readers see. */
+  /**
+   * If the pipe fails, or its process stops for this many milliseconds, the stream is closed with an error that
+   * readers see. By default, there is no lease.
+   */
   readonly leaseMs?: number | undefined;
 }
 
@@ -75,28 +93,37 @@ export interface PipeStartOption {
   readonly [startsAt]?: string;
 }
 
+/** Options of `streams.append`. */
 export interface StreamAppendOptions extends StreamWriteOptions {
   /** Deduplicates retries. Sequences count from 0 in each epoch, and a higher epoch fences lower ones. */
   readonly producer?: ProducerRequest | undefined;
-  /** Appends only if it sorts after the last sequence of the stream, as a string. It is `Stream-Seq` in HTTP. */
+  /**
+   * Appends only if this string sorts after the last sequence of the stream. It corresponds to the header
+   * `Stream-Seq`.
+   */
   readonly sequence?: string | undefined;
 }
 
+/** Options of `streams.read`. */
 export interface StreamReadOptions {
-  /** An offset, or `now` for the tail; the start by default. */
+  /** The offset to start at, or `now` for the tail. By default, reading begins at the start of the stream. */
   readonly from?: string | undefined;
-  /** Reads only this many appends, the newest ones, in their usual order. It excludes `from`. */
+  /** Reads only the newest appends, up to this number, from oldest to newest. It cannot be combined with `from`. */
   readonly last?: number | undefined;
-  /** With `last`: reads the appends before this offset, such as the `offset` of a read's first chunk. It excludes `follow`. */
+  /**
+   * Makes `last` count back from this offset, such as the `offset` of the first chunk of an earlier read. It cannot be
+   * combined with `follow`.
+   */
   readonly before?: string | undefined;
-  /** Waits for new data until the stream is closed. */
+  /** Waits for new data until the stream is closed. By default, reading stops at the current tail. */
   readonly follow?: boolean | undefined;
-  /** Yields one chunk for each append, exactly as it was written. */
+  /** Yields one chunk for each append, exactly as it was written. By default, a chunk can contain several appends. */
   readonly perAppend?: boolean | undefined;
   /** Aborting it ends the loop. Without `follow`, an expired `AbortSignal.timeout` throws DEADLINE. */
   readonly signal?: AbortSignal | undefined;
 }
 
+/** Options of `streams.list`. */
 export interface StreamListOptions {
   /** Lists only the paths that begin with this text. */
   readonly prefix?: string | undefined;
@@ -106,16 +133,19 @@ export interface StreamListOptions {
   readonly limit?: number | undefined;
 }
 
+/** A position in a stream. Unlike log offsets, stream offsets are opaque strings. */
 export interface StreamPosition {
-  /** Where a reader or a conditional append continues. */
+  /** The offset after the data. Pass it as `from` to resume reading, or as `expect` for a conditional append. */
   readonly nextOffset: string;
 }
 
+/** The result of `streams.create` and `streams.fork`. */
 export interface StreamCreated extends StreamPosition {
   /** False if the stream already existed with the same settings. */
   readonly created: boolean;
 }
 
+/** The result of `streams.append`. */
 export interface StreamAppended extends StreamPosition {
   /** True if the producer had already appended this sequence. */
   readonly duplicate: boolean;
@@ -123,14 +153,18 @@ export interface StreamAppended extends StreamPosition {
 
 /** The data of one or more appends. */
 export interface StreamChunk<Message = unknown> extends StreamPosition {
-  /** Where the chunk starts. `read` sets it if the option `last` is given. */
+  /** The offset at which the chunk starts. `read` sets it only with the option `last`. */
   readonly offset?: string;
-  /** Whole UTF-8 characters for a text stream; the text of an array for a JSON stream. */
+  /**
+   * The bytes of the chunk. In a text stream, they are whole UTF-8 characters. In a JSON stream, they are a JSON
+   * array.
+   */
   readonly data: Buffer;
   /** The messages of a JSON stream, parsed on first use. Empty for other streams. */
   readonly messages: Message[];
 }
 
+/** The result of `streams.state`. */
 export interface StreamState<State = unknown> extends StreamPosition {
   /** The result of the stream's reducer. */
   readonly state: State;
@@ -138,10 +172,11 @@ export interface StreamState<State = unknown> extends StreamPosition {
   readonly version: number;
 }
 
+/** The result of `streams.inspect`. */
 export interface StreamInfo extends ListedStream, StreamLifetime, StreamLimits {
   /** The first offset that has not been trimmed. */
   readonly firstOffset: string;
-  /** The size from `firstOffset` to the tail. */
+  /** The size in bytes from `firstOffset` to the tail. */
   readonly bytes: number;
   /** Set if the stream was closed because its leased writer failed. */
   readonly error?: StreamError | undefined;
@@ -153,9 +188,9 @@ export interface StreamInfo extends ListedStream, StreamLifetime, StreamLimits {
 
 /** A durable position in one stream. It is deleted with the stream, and does not prevent trimming. */
 export interface StreamConsumer {
-  /** The offset saved last, or undefined. `read` takes both as `from`. */
+  /** Returns the last saved offset, or undefined if there is none. `streams.read` accepts either as `from`. */
   position(): Promise<string | undefined>;
-  /** Every call writes to the log. */
+  /** Saves the position. Every call writes to the log. */
   save(offset: string): Promise<void>;
   /** Deletes the saved position. */
   remove(): Promise<void>;

@@ -3,6 +3,7 @@ import { shown } from '../../common/option-types.js';
 import type { StreamContent } from './call-arguments.js';
 import { invalid, isRaw } from './call-arguments.js';
 
+/** The items that `streams.pipe` appends, such as an array, a generator or a readable stream. */
 export type StreamSource = AsyncIterable<StreamContent> | Iterable<StreamContent>;
 
 export interface OpenSource {

@@ -8,11 +8,14 @@ import type { StreamService } from '../service/stream-service.js';
 import { fetchRequestOf } from './fetch-request.js';
 import type { HttpMemory } from './http-memory.js';
 
-/** What `authorize` decides about. */
+/** The HTTP request that the option `authorize` allows or denies. */
 export interface StreamAccess {
   /** The operation that the request would perform. */
   readonly action: 'create' | 'append' | 'read' | 'delete' | 'list';
-  /** Relative to the base, and percent-encoded as it was when the stream was created. For `list`, the prefix. */
+  /**
+   * The stream's path relative to `base`, percent-encoded as it was when the stream was created. For `list`, it is the
+   * prefix.
+   */
   readonly path: string;
   /** The stream to fork from. */
   readonly source?: string | undefined;
@@ -24,7 +27,10 @@ export interface StreamAccess {
   readonly fetchRequest?: Request;
 }
 
-/** Whether to allow it. `public` also lets shared caches keep what is read. */
+/**
+ * The result of `authorize`. True allows the request, and `public` also lets shared caches store the response to a
+ * read.
+ */
 export type Permission = boolean | 'public';
 
 export interface HttpContext {

@@ -12,6 +12,7 @@ import { deadlineMs, streamAt, streamKey } from '../state/stream-record.js';
 import type { AtPath, Gateway } from './gateway.js';
 import { storedPath, storedPrefixes } from './stored-names.js';
 
+/** A stream, as `streams.list` yields it. */
 export interface ListedStream {
   /** The path of the stream, percent-encoded. */
   readonly path: string;

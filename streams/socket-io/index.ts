@@ -12,8 +12,9 @@ import { StreamAdapter } from './adapter.js';
 import { Instance } from './instance.js';
 import type { Namespace } from './server-types.js';
 
+/** Options of `createAdapter`. */
 export interface AdapterOptions {
-  /** Separates applications that share a cluster; `default` by default. */
+  /** A name that separates the Socket.IO applications of one cluster. The default is `'default'`. */
   readonly name?: string | undefined;
 }
 
@@ -25,7 +26,7 @@ const adapterTypes: OptionTypes<AdapterOptions> = {
 };
 
 /**
- * Resolves with the argument for `io.adapter`. `loglog` is the result of `open`.
+ * Creates a Socket.IO adapter, to pass to `io.adapter` or as the option `adapter`. `loglog` is the result of `open`.
  *
  * ```js
  * import { open } from '@loglog/loglog';

@@ -15,13 +15,15 @@ import { Ticker } from './ticker.js';
 import type { Delivery, StreamWorker, WorkerOptions } from './worker-options.js';
 import { checkGroupName, oneOf, workerTypes } from './worker-options.js';
 
+/** Options of `streams.schedule`. */
 export interface ScheduleOptions extends WorkerOptions {
-  /** An IANA name; UTC by default, whatever the zone of the host. */
+  /** The IANA time zone of the cron expression. The default is UTC, regardless of the host's zone. */
   readonly timeZone?: string | undefined;
-  /** Which ticks run if several are due after an outage or a long run; the `latest` by default. */
+  /** Which ticks to run if several are due after an outage or a long run: only the `latest` (the default), or `all`. */
   readonly missed?: 'latest' | 'all' | undefined;
 }
 
+/** One run of a schedule, as the handler of `streams.schedule` receives it. */
 export interface Tick extends Pick<Delivery, 'attempt' | 'fence' | 'signal'> {
   /** The scheduled time. It identifies the tick, and is the same in every attempt. */
   readonly time: Date;

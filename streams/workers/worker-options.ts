@@ -5,45 +5,56 @@ import { optionTypes, shown } from '../../common/option-types.js';
 import type { StreamChunk } from '../api/call-arguments.js';
 import { invalid, leaseType } from '../api/call-arguments.js';
 
-/** One append. */
+/** One append, as the handler of `streams.consume` receives it. */
 export interface Delivery<Message = unknown> extends StreamChunk<Message> {
   /** The path of the stream that this append belongs to. */
   readonly path: string;
-  /** Where the append starts. With the path it identifies the append, and it is the same in every attempt. */
+  /**
+   * The offset at which the append starts. It is the same in every attempt, and identifies the append together with
+   * `path`.
+   */
   readonly offset: string;
   /** The number of this attempt, starting at 1. */
   readonly attempt: number;
-  /** Sorts after the fence of every earlier lease of this stream. */
+  /** A fencing token, which sorts after that of every earlier lease of this stream. */
   readonly fence: string;
   /** Aborted when the lease is lost, or when `close` times out. The append is then delivered again. */
   readonly signal: AbortSignal;
 }
 
-/** The options of a worker. Those of different workers may differ. */
+/** Options that can differ between the workers of one group. */
 export interface WorkerOptions {
-  /** How long after a worker's failure another takes over; 30 s by default. */
+  /** The time from a worker's failure until another takes over, in milliseconds; 30 s by default. */
   readonly leaseMs?: number | undefined;
   /** The attempt limit of one append; 10 by default. */
   readonly attempts?: number | undefined;
-  /** The delay before the first retry; 1 s by default. It doubles up to 64 times that. */
+  /**
+   * The delay before the first retry, in milliseconds; 1 s by default. It doubles with each retry, up to 64 times this
+   * value.
+   */
   readonly backoffMs?: number | undefined;
   /** Receives the errors of the handler, with their delivery, and those of the worker. By default they are logged. */
   readonly onError?: ((error: unknown, delivery?: Delivery) => void) | undefined;
 }
 
+/** Options of `streams.consume`. */
 export interface ConsumeOptions extends WorkerOptions {
-  /** The group consumes the streams whose path starts with it. */
+  /** The path prefix of the streams that the group consumes. */
   readonly prefix: string;
-  /** `now` makes a new group skip the existing data. An existing group continues where it is. */
+  /**
+   * Where a new group begins: at the `start` (the default), or `now` to skip existing data. An existing group keeps
+   * its positions.
+   */
   readonly from?: 'start' | 'now' | undefined;
   /** At the attempt limit, `park` (the default) stops the stream, and `skip` makes the append a dead letter. */
   readonly onFailure?: 'park' | 'skip' | undefined;
-  /** Trims each stream to what all of its groups have acknowledged. */
+  /** Trims each stream up to the offset that all of its groups have acknowledged. False by default. */
   readonly trim?: boolean | undefined;
   /** How many streams this worker handles concurrently; 16 by default. */
   readonly concurrency?: number | undefined;
 }
 
+/** A running worker, as returned by `streams.consume` and `streams.schedule`. */
 export interface StreamWorker extends AsyncDisposable {
   /**
    * Waits for the running handlers, records their results and releases the leases. After `timeoutMs` (30 s by default)

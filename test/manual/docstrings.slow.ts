@@ -7,8 +7,10 @@ import { join } from 'node:path';
 import t from 'tap';
 import { Client } from '../../client/client.js';
 import { Logs } from '../../client/logs.js';
+import { Cursor } from '../../client/read/cursor.js';
 import { Writer } from '../../client/write/writer.js';
 import * as loglog from '../../index.js';
+import { Keys } from '../../records/keys/keys.js';
 import { EmbeddedCluster } from '../support/embedded-cluster.js';
 import { readText } from '../project/repository.js';
 import { docstringExamples, runSnippet } from '../project/snippets.js';
@@ -20,11 +22,13 @@ const files = [
   'client/connect.ts',
   'client/client.ts',
   'client/logs.ts',
+  'client/read/cursor.ts',
   'client/write/writer.ts',
   'machine/machine.ts',
   'machine/sqlite/sqlite-store.ts',
   'proto/errors.ts',
   'streams/streams.ts',
+  'records/keys/keys.ts',
   'records/locks/locks.ts',
   'records/jobs/bullmq/index.ts',
 ];
@@ -52,8 +56,13 @@ const streams = await Streams.open(client);
 await streams.create('orders', { contentType: 'application/json' });
 `;
 
+const withKeys = `import { open } from '@loglog/loglog';
+const { client, keys, close } = await open({ temporary: true });
+`;
+
 const surroundings: Record<string, readonly [before: string, after: string]> = {
   'machine/machine.ts': [counting, 'await counter.close();\n'],
+  'records/keys/keys.ts': [withKeys, 'await close();\n'],
   'streams/streams.ts': [streaming, 'await streams.close();\n'],
 };
 
@@ -75,6 +84,7 @@ t.test('every public function, class and method has an example', async (t) => {
   const wanted = [
     ...functionsIn(loglog),
     ...classes.flatMap((each) => [each.name, ...functionsIn(each.prototype)]),
+    ...[Cursor, Keys].flatMap((each) => functionsIn(each.prototype)),
     ...functionsIn(loglog.Node),
     ...functionsIn(loglog.Machine),
     ...functionsIn(loglog.Streams),

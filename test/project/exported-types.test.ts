@@ -10,6 +10,8 @@ import { readText } from './repository.js';
 /** `path#Name`. */
 type Declared = string;
 
+const entryPoints = [...new Set(readText('package.json').match(/dist\/[^"*]+\.d\.ts/g))];
+
 const textOf = (path: string): string => codeOf(readText(path));
 const target = (path: string, specifier: string): string =>
   posix.join(posix.dirname(path), specifier).replace(/\.js$/, '.d.ts');
@@ -60,12 +62,18 @@ function typesIn(declared: Declared): Declared[] {
   return [...named(text.replace(bases, '').replace(/^export type [^(]*$/, '')), ...inherited];
 }
 
+/** The stores and the backend are passed straight to other libraries, whose own interfaces describe them. */
+const adapterTypes =
+  /#(Factory|KeyvStore|TypedListeners|SessionStore|RateLimitStore|ThrottlerStorage)$/;
+
 t.test('public signatures name only exported types', async (t) => {
-  const exported = new Set(exportsOf('dist/index.d.ts'));
+  const exported = new Set(entryPoints.flatMap(exportsOf));
   const used = new Set([...exported].flatMap(typesIn));
   t.ok(used.has('dist/common/call-scope.d.ts#CallOptions'), 'the search works');
   t.strictSame(
-    [...used].filter((each) => !exported.has(each) && !each.includes('#Deprecated')),
+    [...used].filter(
+      (each) => !exported.has(each) && !each.includes('#Deprecated') && !adapterTypes.test(each),
+    ),
     [],
   );
 });
@@ -88,14 +96,27 @@ function uncommentedIn(declared: Declared): string[] {
   ];
 }
 
+function hasComment(declared: Declared): boolean {
+  const [path = '', name] = declared.split('#');
+  const commented = `\\*/\n(export )?(declare )?(interface|type|class|function) ${name}\\b`;
+  return new RegExp(commented).test(readText(path));
+}
+
+t.test('every exported type, class and function has a comment', async (t) => {
+  t.notOk(hasComment('dist/proto/service.d.ts#ChangeMembersRequest'), 'the search works');
+  t.strictSame(
+    entryPoints.flatMap(exportsOf).filter((each) => !hasComment(each)),
+    [],
+  );
+});
+
 t.test('every public member has a comment', async (t) => {
-  const entries = new Set(readText('package.json').match(/dist\/[^"*]+\.d\.ts/g));
   t.ok(uncommentedIn('dist/server/raft/types.d.ts#PeerState').length > 0, 'the search works');
-  t.strictSame([...entries].flatMap(exportsOf).flatMap(uncommentedIn), []);
+  t.strictSame(entryPoints.flatMap(exportsOf).flatMap(uncommentedIn), []);
 });
 
 t.test('no public declaration has a default import, which needs esModuleInterop', async (t) => {
-  const paths = new Set(readText('package.json').match(/dist\/[^"*]+\.d\.ts/g));
+  const paths = new Set(entryPoints);
   for (const path of paths) {
     for (const [, from = ''] of textOf(path).matchAll(/(?:from |import\()['"](\.[^'"]+)/g))
       paths.add(target(path, from));

@@ -50,7 +50,7 @@ export interface DocstringExample {
 /** The `js` blocks in the docstrings of a source file. */
 export function docstringExamples(source: string): DocstringExample[] {
   const documented =
-    /\/\*\*(?<text>(?:(?!\*\/)[^])*)\*\/\s+(?:(?:export|async|static|class|function|get) )*(?<name>\w+)/g;
+    /\/\*\*(?<text>(?:(?!\*\/)[^])*)\*\/\s+(?:(?:export|async|static|class|function|get) )*\*?(?<name>\w+)/g;
   return [...source.matchAll(documented)].flatMap(({ groups = {} }) => {
     const text = (groups['text'] ?? '').replace(/^ *\* ?/gm, '');
     const blocks = text.matchAll(/^```js\n(?<code>[^]*?)^```$/gm);

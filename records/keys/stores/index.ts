@@ -18,19 +18,23 @@ import { importBaseStore, sessionStore } from './session-store.js';
 import { Sessions } from './sessions.js';
 import { ThrottlerStorage } from './throttler-storage.js';
 
-/** The result of `open`. */
-interface Opened {
+/** The parts of the result of `open` that the stores use. */
+export interface Opened {
+  /** The key-value store that holds the data. */
   readonly keys: Keys;
+  /** The locks of the same instance, whose connection provides the clock. */
   readonly locks: Locks;
 }
 
-interface StoreOptions {
-  /** Begins every key of the store. End it with a slash. */
+/** Options that all stores accept. */
+export interface StoreOptions {
+  /** The prefix of all keys of the store, which should end with a slash. Each kind of store has its own default. */
   readonly prefix?: string | undefined;
 }
 
-interface SessionStoreOptions extends StoreOptions {
-  /** How long an idle session lasts if its cookie has no expiry; 1 day by default. */
+/** Options of `createSessionStore`. */
+export interface SessionStoreOptions extends StoreOptions {
+  /** How long an idle session lasts if its cookie has no expiry, in milliseconds; 1 day by default. */
   readonly ttlMs?: number | undefined;
 }
 
@@ -55,7 +59,10 @@ const sessionStoreTypes: OptionTypes<SessionStoreOptions> = {
   },
 };
 
-/** Resolves with the option `store` of one Keyv 5 or 6 instance. The default prefix is `keyv/`. */
+/**
+ * Creates a store for the option `store` of Keyv 5 or 6. Create one for each Keyv instance. The default prefix is
+ * `keyv/`.
+ */
 export async function createKeyvStore(
   loglog: Opened,
   options: StoreOptions = {},
@@ -65,7 +72,7 @@ export async function createKeyvStore(
   return new KeyvStore(space) as TypedListeners & KeyvStore;
 }
 
-/** Resolves with the option `store` of express-session. The default prefix is `session/`. */
+/** Creates a store for the option `store` of express-session. The default prefix is `session/`. */
 export async function createSessionStore(
   loglog: Opened,
   options: SessionStoreOptions = {},
@@ -77,7 +84,10 @@ export async function createSessionStore(
   return sessionStore(new Store(), new Sessions(space, clock, ttlMs));
 }
 
-/** Resolves with the option `store` of one limiter of express-rate-limit. The default prefix is `rate-limit/`. */
+/**
+ * Creates a store for the option `store` of express-rate-limit. Create one for each limiter. The default prefix is
+ * `rate-limit/`.
+ */
 export async function createRateLimitStore(
   loglog: Opened,
   options: StoreOptions = {},
@@ -88,7 +98,7 @@ export async function createRateLimitStore(
   return new RateLimitStore(space, clock, options.prefix === undefined);
 }
 
-/** Resolves with the option `storage` of NestJS's `ThrottlerModule`. The default prefix is `throttler/`. */
+/** Creates a store for the option `storage` of NestJS's `ThrottlerModule`. The default prefix is `throttler/`. */
 export async function createThrottlerStorage(
   loglog: Opened,
   options: StoreOptions = {},
