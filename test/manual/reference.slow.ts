@@ -1,8 +1,11 @@
 /** The examples of the API and command-line references print what their pages say. */
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { Queue } from 'bullmq';
 import t from 'tap';
+import type { LogLog } from '../../index.js';
 import { open } from '../../index.js';
+import { createBackend } from '../../records/jobs/bullmq/index.js';
 import { filesBelow, readText } from '../project/repository.js';
 import { runSnippet } from '../project/snippets.js';
 import { EmbeddedCluster } from '../support/embedded-cluster.js';
@@ -42,17 +45,36 @@ t.test('the API', async (t) => {
   t.equal(stdout, examples.map(([, , output]) => output).join(''));
 });
 
+/** Masks the values that differ between runs, and the padding of tables, which depends on them. */
+function comparable(output: string): string {
+  return output
+    .replace(/\b[0-9a-f]{64}\b/g, 'HEX')
+    .replace(/\b\d{4}-\d\d-\d\dT[\d:.]+Z/g, 'TIME')
+    .replace(/\b[\d.]+ (B|KiB)\b/g, 'SIZE')
+    .replace(/\b[\d.]+ (ms|s|min)\b/g, 'DURATION')
+    .replace(/\d+ bytes, \d+ batches, \d+ entries/g, 'TOTALS')
+    .replace(/\b\d{3,}\b/g, 'OFFSET')
+    .replace(/ +/g, ' ');
+}
+
+async function addJob(application: LogLog): Promise<void> {
+  const queue = new Queue('emails', { connection: {} }, await createBackend(application));
+  await queue.add('welcome', { to: 'ada@example.com' });
+  await queue.close();
+}
+
 t.test('the command line', async (t) => {
   await using application = await open({ temporary: true, listen: '127.0.0.1:0' });
   const shell = await ManualShell.create(t, await temporaryDirectory(t));
-  shell.prelude = `export LOGLOG_CLUSTER=${application.node?.address}`;
+  shell.prelude = `exec 2>&1; export LOGLOG_CLUSTER=${application.node?.address}`;
   const page = readText('docs/reference/command-line.md');
   const sessions = [...page.matchAll(/^```console\n([^`]*)```$/gm)].map(([, session]) => session);
-  const withoutOffsets = (output: string): string => output.replace(/^\d+$/gm, 'OFFSET');
   const steps = sessions.join('').split(/^\$ /m).slice(1);
   t.ok(steps.length > 0);
   for (const step of steps) {
     const [command = '', ...lines] = step.split('\n');
-    t.equal(withoutOffsets(await shell.run(command)), withoutOffsets(lines.join('\n')), command);
+    // Added any earlier, the job's records would be in the output of `tail`.
+    if (command === 'loglog jobs queues') await addJob(application);
+    t.equal(comparable(await shell.run(command)), comparable(lines.join('\n')), command);
   }
 });
