@@ -53,6 +53,12 @@ export function ratioIn(
   return ratioOverRuns(ratios.flatMap((ratio) => ratio?.median ?? []));
 }
 
+/** The median over the runs, with its unit. */
+export function figureIn(runs: readonly Turns[], row: string, system: string): string {
+  const figure = median(runs.map((turns) => median(turns[row]?.[system] ?? [])));
+  return isLatency(row) ? `${milliseconds(figure)} ms` : `${rate(figure)}/s`;
+}
+
 export function tableOf(name: TableName, runs: readonly Turns[]): string[] {
   const columns: readonly Column[] = layouts[name];
   const rows = Object.keys(runs[0] ?? {}).map((row) => [
@@ -64,10 +70,7 @@ export function tableOf(name: TableName, runs: readonly Turns[]): string[] {
 
 /** A ratio is bold where LogLog is behind another system. */
 function cellOf(runs: readonly Turns[], row: string, [, of, by]: Column): string {
-  if (by === undefined) {
-    const figure = median(runs.map((turns) => median(turns[row]?.[of] ?? [])));
-    return isLatency(row) ? `${milliseconds(figure)} ms` : `${rate(figure)}/s`;
-  }
+  if (by === undefined) return figureIn(runs, row, of);
   const ratio = ratioIn(runs, row, of, by);
   const text = ratioText(ratio).replace(/^\w+: /, '');
   if (ratio === undefined || tieOf(ratio) !== undefined || by === 'control') return text;

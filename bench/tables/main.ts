@@ -15,6 +15,7 @@ import { checkClients } from '../keys/cluster-clients.js';
 import { checkDisk, idleMachine } from '../machine.js';
 import { writeReport } from '../report.js';
 import { inDirectory } from '../run.js';
+import { headlinesOf } from './headlines.js';
 import type { TableName, Turns } from './layout.js';
 import { layouts, ratioIn, tableOf } from './layout.js';
 
@@ -92,6 +93,10 @@ async function publish({ conditions, tables }: Saved): Promise<void> {
   for (const name of tableNames.filter(isComplete)) {
     const lines = tableOf(name, tables[name] ?? []);
     await writeReport(`${script} --only ${name}`, `${lines.join('\n')}\n`, page);
+  }
+  if (isComplete('log') && isComplete('keys')) {
+    const lines = headlinesOf(tables.log ?? [], tables.keys ?? []);
+    await writeReport(script, `${lines.join('\n')}\n`, 'README.md');
   }
   if (!isComplete('log') || !isComplete('http')) return;
   await writeReport(script, `${conditions}\n`, page);

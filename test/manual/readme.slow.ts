@@ -17,8 +17,9 @@ t.test(
   'the command line, a client and an embedded node work without a warning',
   { skip },
   async (t) => {
-    const [, commands = '', program = '', embedding = ''] = codeIn('README.md: LogLog', 4);
-    const [features = ''] = codeIn('README.md: Built on the log', 1);
+    const [, commands = ''] = codeIn('README.md: LogLog', 2);
+    const [program = '', launches = ''] = codeIn('README.md: In your application', 3);
+    const [embedded = '', remote = ''] = launches.split('\n');
     const clone = await temporaryDirectory(t);
     await copyFile(join(repositoryRoot, 'package.json'), join(clone, 'package.json'));
     await symlink(join(repositoryRoot, 'dist'), join(clone, 'dist'));
@@ -39,9 +40,10 @@ t.test(
     ];
     const shell = (script: string) =>
       new HostProcess(t, clone, [...enter, 'bash', '-eO', 'expand_aliases', '-c', script]);
-    const node = async (file: string, code: string) => {
-      await writeFile(join(clone, file), code);
-      return shell(`node ${file}`);
+    await writeFile(join(clone, 'orders.mjs'), program);
+    const order = async (launch: string) => {
+      const process = shell(launch);
+      t.strictSame([await process.exited, process.output], [0, "{ item: 'tea' }\n"], launch);
     };
     const append = async (text: string) => {
       const command = shell(`${commands.split('\n', 1).join('')}\nloglog append ${text}`);
@@ -51,36 +53,25 @@ t.test(
 
     const tail = shell(commands);
     await printed(tail, /^hello$/m);
-    const client = await node('hello.mjs', program);
-    await printed(client, /from a program/);
+    await order(remote);
     const leader = await printed(cluster, /^(n\d) leads/m);
     const pid = await printed(cluster, new RegExp(`^${leader} serves .* process (\\d+)`, 'm'));
     process.kill(Number(pid), 'SIGKILL');
     await append('later');
-    const entries =
-      'one log\nthree nodes\nthe same bytes on each\nhello\nhello from a program\nlater\n';
-    for (const reader of [tail, client]) {
-      await printed(reader, /^later\n/m);
-      t.equal(reader.output.replace(/^\d+\n/, ''), entries);
-    }
+    await order(remote);
+    await printed(tail, /^later\n/m);
+    const entries = 'one log\nthree nodes\nthe same bytes on each\nhello\nlater\n';
+    t.equal(tail.output.replace(/^\d+\n/, ''), entries);
 
-    const embedded = await node('embedded.mjs', program.replace(/^.* connect\(.*\n/m, embedding));
-    await printed(embedded, /from a program/);
-    await append('embedded');
-    await printed(embedded, /^embedded\n/m);
-    t.equal(embedded.output, 'hello from a program\nembedded\n');
-
-    await embedded.kill();
+    await order(embedded);
+    await order(embedded);
     const last = (flags: string) =>
       shell(`${commands.split('\n', 1).join('')}\nloglog tail -n 1 ${flags}`);
     const ofCluster = last('');
     await ofCluster.exited;
     t.match(ofCluster.output, /^note: using the running cluster; .*\nlater\n$/);
-    const ofApplication = last(await printed(ofCluster, /add (--data \S+)/));
+    const ofApplication = last(`--log orders ${await printed(ofCluster, /add (--data \S+)/)}`);
     await ofApplication.exited;
-    t.match(ofApplication.output, /^embedded$/m, 'the advice works');
-
-    const shop = await node('shop.mjs', features);
-    t.strictSame([await shop.exited, shop.output], [0, "[ { item: 'tea' } ]\n"]);
+    t.match(ofApplication.output, /^\{"item":"tea"\}$/m, 'the advice works');
   },
 );

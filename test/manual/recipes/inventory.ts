@@ -84,7 +84,6 @@ const fragment = excluded('a fragment without its imports');
 const temporary = excluded('a temporary instance handles no signals and shares no directory');
 
 export const uses: Readonly<Record<string, Recipe['use']>> = {
-  'README.md: LogLog': fragment,
   'background-work.md: app/api/chat/route.js': excluded('needs Next.js'),
   'background-work.md: app/api/chat/[id]/stream/route.js': excluded('needs Next.js'),
   'containers.md: app.mjs': excluded(
