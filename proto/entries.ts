@@ -123,7 +123,8 @@ export class Entries implements Iterable<Entry>, Iterator<Entry, undefined> {
 
   /** The bytes from `from` up to `#at`, in memory that is not the page's. */
   #copied(from: number): Buffer {
-    if (this.#at > this.#copyEnd) {
+    // A copy is empty after the caller has transferred an entry's buffer to another thread.
+    if (this.#at > this.#copyEnd || this.#copy.byteLength === 0) {
       const wanted = Math.min(copiedBytes, Math.max(sharedCopyBytes, this.#bodyEnd - from));
       const copy = Buffer.allocUnsafeSlow(Math.min(wanted, this.#bytes.length - from));
       this.#copyAt = from;

@@ -396,3 +396,18 @@ t.test('single events share small copies, and each batch has a time of its own',
   );
   await fake.clock.run(client.close());
 });
+
+t.test('a read continues after the buffer of a small entry is transferred', async (t) => {
+  const { fake, client } = await filled(3);
+  await fake.clock.run(client.append(['first', '', 'last']));
+  const transferEach = async (): Promise<string[]> => {
+    const texts: string[] = [];
+    for await (const { data } of client.read()) {
+      const moved = structuredClone(data, { transfer: [data.buffer as ArrayBuffer] });
+      texts.push(Buffer.from(moved).toString());
+    }
+    return texts;
+  };
+  t.strictSame(await fake.clock.run(transferEach()), [...numbered(3), 'first', '', 'last']);
+  await fake.clock.run(client.close());
+});
