@@ -1,9 +1,10 @@
 /** What a store remembers for the next start. */
 import t from 'tap';
 import { batchEnd, buildBatch, noKey, sumsOf } from '../../../proto/batch.js';
+import { segmentName, segmentsIn } from '../../../server/log/segment.js';
 import { Store } from '../../../server/replica/store.js';
 import { VirtualClock } from '../../../testing/virtual-clock.js';
-import { Batches, clusterId } from '../log/log-fixture.js';
+import { Batches, clusterId, readAll } from '../log/log-fixture.js';
 import { MemoryDisk } from '../../../testing/memory-disk.js';
 import { directory } from '../../../testing/simulated-cluster.js';
 
@@ -16,12 +17,12 @@ const options = {
 
 const clock = new VirtualClock();
 
-async function openStore(disk: MemoryDisk): Promise<Store> {
+async function openStore(disk: MemoryDisk, onFailed = () => {}): Promise<Store> {
   const donor = { batchesFrom: async () => undefined };
   const ignore = () => undefined;
   const parts = { disk, clock, donor, onRepaired: ignore };
   const store = await Store.open(parts, directory, options);
-  await store.start({ onDurable: ignore, onFailed: ignore, onStalled: ignore });
+  await store.start({ onDurable: ignore, onFailed, onStalled: ignore });
   return store;
 }
 
@@ -65,6 +66,46 @@ t.test('a checkpoint waits until this disk has the log before it', async (t) => 
   await clock.run(store.saveCheckpoint());
   t.equal((await openStore(disk.crash())).committed.endOffset, batches.endOffset);
 });
+
+t.test(
+  'what a failed sync left in the page cache is written again at the next start',
+  async (t) => {
+    for (const isReplacement of [false, true]) {
+      const disk = new MemoryDisk();
+      let hasFailed = false;
+      const store = await openStore(disk, () => void (hasFailed = true));
+      const batches = new Batches();
+      store.adopt([batches.next(5000)]);
+      await durable(store);
+      const syncedEnd = batches.endOffset;
+      store.commit(syncedEnd);
+      await clock.run(store.saveCheckpoint());
+      if (isReplacement) {
+        // The offsets of the failed write were durable once, with other batches.
+        store.adopt([batches.next(20_000)]);
+        await durable(store);
+        store.truncate(syncedEnd, 1);
+        batches.truncate(syncedEnd);
+        store.adopt([batches.next(1)]);
+        await durable(store);
+      }
+      const segment = `${segmentsIn(directory)}/${segmentName(0)}`;
+      disk.faultNextWrite(segment, { type: 'failSync', code: 'EIO' });
+      store.adopt([batches.next(6000), batches.next(6000)]);
+      // The other nodes commit the batches, and closing the store tries to save a checkpoint.
+      store.commit(batches.endOffset);
+      await clock.run(store.close());
+      t.ok(hasFailed, 'the sync has failed');
+
+      const restarted = disk.kill();
+      const next = await openStore(restarted);
+      t.equal(next.commitOffset, syncedEnd, 'the checkpoint precedes the failed write');
+      t.equal(next.durableOffset, batches.endOffset, 'the start reports the batches as durable');
+      const { log } = await openStore(restarted.crash());
+      t.ok((await readAll(log)).equals(batches.bytes), 'they survive a power cut');
+    }
+  },
+);
 
 t.test('a truncation takes back what the log has said of producers', async (t) => {
   const { store, batches, committedEnd } = await withCommitted();
