@@ -49,7 +49,10 @@ const copiedBytes = 2 ** 15;
 /** Small batches share a copy of this size, because an allocation for each would cost more than all else. */
 const sharedCopyBytes = 2 ** 12;
 
-const noBytes = new ArrayBuffer(0);
+/** A batch's first small entry begins at a multiple of this in its copy, so that any typed array can view it. */
+const copyAlignment = 8;
+
+const noBytes: Buffer = Buffer.alloc(0);
 
 /** An entry of the log, as `client.read` yields it. */
 export interface Entry {
@@ -82,8 +85,10 @@ export class Entries implements Iterable<Entry>, Iterator<Entry, undefined> {
   #time = new Date(0);
   #at = 0;
   #bodyEnd = 0;
-  /** The bytes from `#copyAt` up to `#copyEnd`. */
-  #copy: ArrayBuffer = noBytes;
+  #copy: Buffer = noBytes;
+  /** `#copy.buffer`, which is a call into native code. */
+  #copyMemory: ArrayBufferLike = noBytes.buffer;
+  /** The last copied part ends at `#copyEnd` in `#bytes`. Subtracting `#copyAt` gives its positions in `#copy`. */
   #copyAt = 0;
   #copyEnd = 0;
 
@@ -124,13 +129,22 @@ export class Entries implements Iterable<Entry>, Iterator<Entry, undefined> {
   /** The bytes from `from` up to `#at`, in memory that is not the page's. */
   #copied(from: number): Buffer {
     // A copy is empty after the caller has transferred an entry's buffer to another thread.
-    if (this.#at > this.#copyEnd || this.#copy.byteLength === 0) {
-      const wanted = Math.min(copiedBytes, Math.max(sharedCopyBytes, this.#bodyEnd - from));
-      const copy = Buffer.allocUnsafeSlow(Math.min(wanted, this.#bytes.length - from));
-      this.#copyAt = from;
-      this.#copyEnd = from + this.#bytes.copy(copy, 0, from);
-      this.#copy = copy.buffer;
+    if (this.#at > this.#copyEnd || this.#copy.length === 0) this.#copyBody(from);
+    return Buffer.from(this.#copyMemory, from - this.#copyAt, this.#at - from);
+  }
+
+  /** Copies the body from this position on, behind the previous part if it fits there. */
+  #copyBody(from: number): void {
+    const count = Math.min(copiedBytes, this.#bodyEnd - from);
+    let at = Math.ceil((this.#copyEnd - this.#copyAt) / copyAlignment) * copyAlignment;
+    if (at + count >= this.#copy.length) {
+      const size = Math.min(Math.max(sharedCopyBytes, count), this.#bytes.length - from);
+      // Callers can reach the whole copy through `data.buffer`, so none of it stays uninitialized.
+      this.#copy = size > count ? Buffer.alloc(size) : Buffer.allocUnsafeSlow(size);
+      this.#copyMemory = this.#copy.buffer;
+      at = 0;
     }
-    return Buffer.from(this.#copy, from - this.#copyAt, this.#at - from);
+    this.#copyAt = from - at;
+    this.#copyEnd = from + this.#bytes.copy(this.#copy, at, from, from + count);
   }
 }

@@ -411,3 +411,20 @@ t.test('a read continues after the buffer of a small entry is transferred', asyn
   t.strictSame(await fake.clock.run(transferEach()), [...numbered(3), 'first', '', 'last']);
   await fake.clock.run(client.close());
 });
+
+t.test('a small single event is aligned for a typed array', async (t) => {
+  const fake = new FakeCluster(1);
+  const client = clientOf(fake);
+  const samples = Array.from({ length: 400 }, (_, index) => index / 3);
+  for (const [index, sample] of samples.entries()) {
+    const bytes = Buffer.alloc(8 + (index % 11));
+    bytes.writeDoubleLE(sample);
+    await fake.clock.run(client.append(bytes));
+  }
+  const entries = await fake.clock.run(collect(client.read()));
+  t.strictSame(
+    entries.map(({ data }) => new Float64Array(data.buffer, data.byteOffset, 1)[0]),
+    samples,
+  );
+  await fake.clock.run(client.close());
+});
