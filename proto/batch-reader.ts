@@ -122,13 +122,14 @@ export class BatchReader {
 
   /** Whether the chain value of the header is `nextChain` of the one in `chain`. */
   continues(chain: RunningChain): boolean {
-    this.#copyWords(0, fieldAt.chain, chain.view, chainBytes);
+    this.bytes.copy(chain.input, chainBytes, this.at, this.at + fieldAt.chain);
     return this.#hasHash(fieldAt.chain, chain.input);
   }
 
   /** Sets `chain` to the value after this batch. */
   copyChainTo(chain: RunningChain): void {
-    this.#copyWords(fieldAt.chain, chainBytes, chain.view, 0);
+    const at = this.at + fieldAt.chain;
+    this.bytes.copy(chain.input, 0, at, at + chainBytes);
   }
 
   header(): BatchHeader {
@@ -186,20 +187,12 @@ export class BatchReader {
     }
     return true;
   }
-
-  /** For so few bytes, a loop is faster than a call into native code. */
-  #copyWords(field: number, count: number, target: DataView, targetAt: number): void {
-    const at = this.at + field;
-    for (let i = 0; i < count; i += 4)
-      target.setInt32(targetAt + i, this.#view.getInt32(at + i, true), true);
-  }
 }
 
 /** The chain value between two batches, which a `BatchReader` verifies and updates without converting it to text. */
 export class RunningChain {
   /** What `nextChain` hashes: the chain value, and the part of the next header before its own. */
   readonly input: Buffer = Buffer.alloc(chainBytes + fieldAt.chain);
-  readonly view: DataView = new DataView(this.input.buffer);
 
   constructor(chain: Chain) {
     this.input.write(chain, 0, chainBytes, 'hex');
