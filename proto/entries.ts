@@ -63,8 +63,8 @@ export interface Entry {
   /** When the leader appended the entry's batch. Times never decrease along the log. */
   readonly time: Date;
   /**
-   * The entry's bytes. Above 128 bytes, this is a view that keeps its whole page in memory. Use `Buffer.from(data)` to
-   * retain it.
+   * The entry's bytes, as a view of memory that other entries share. Above 128 bytes, it keeps its whole page in memory.
+   * Use `Buffer.from(data)` to retain it, and `new Uint8Array(data)` to transfer it to another thread.
    */
   readonly data: Buffer;
 }
