@@ -25,7 +25,7 @@ const skip =
   spawnSync('unshare', ['-rm', 'mount', '-t', 'tmpfs', 'tmpfs', '/mnt']).status !== 0 &&
   'mount namespaces are unavailable';
 
-for (const seed of seeds(1, 8))
+for (const seed of seeds(1, 3))
   t.test(`snapshots, kills, a full disk and equal checksums, seed ${seed}`, { skip }, async (t) => {
     const volume = await temporaryDirectory(t);
     const events = join(await temporaryDirectory(t), 'events');

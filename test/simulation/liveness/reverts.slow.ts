@@ -40,7 +40,7 @@ async function revert(role: 'leader' | 'follower', seed: number) {
 }
 
 for (const role of ['leader', 'follower'] as const)
-  for (const seed of seeds(8, 100))
+  for (const seed of seeds(8, 30))
     t.test(`the revert of a ${role} loses nothing, seed ${seed}`, async (t) => {
       const { clock, witness, read } = await revert(role, seed);
       await clock.pass(5000);

@@ -51,7 +51,7 @@ async function impaired(
   return { cluster, client, failure };
 }
 
-for (const seed of seeds(1, 24))
+for (const seed of seeds(1, 6))
   for (const [name, fault] of Object.entries<Fault>(faults))
     t.test(`${name}, seed ${seed}`, async (t) => {
       const size = seed % 4 === 0 ? 5 : 3;

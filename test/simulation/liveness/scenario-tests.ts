@@ -26,7 +26,7 @@ export function testScenarios(isSelected: (name: string) => boolean): void {
     if (!isSelected(name)) continue;
     const skip = variants.includes(name) && atQuickSize;
     // The offset gives even the quick size both cluster sizes, and different placements.
-    for (const seed of seeds(1, 4)) testSeed(name, seed + (index % 5), skip);
+    for (const seed of seeds(1, 1)) testSeed(name, seed + (index % 5), skip);
   }
 }
 

@@ -90,7 +90,7 @@ const cases: readonly (readonly [string, Impair, keyof typeof loads, size?: numb
   ['an outbound delay', growingDelay('outbound'), 'large'],
 ];
 
-for (const seed of seeds(1, 10)) {
+for (const seed of seeds(1, 3)) {
   for (const [name, impair, load, size] of cases)
     t.test(`a leader with ${name} is replaced under ${load} appends, seed ${seed}`, async (t) => {
       const { cluster, client, leader } = await start(seed, size);

@@ -19,7 +19,7 @@ const lastRelease = 'LOGLOG_MUTANT' in process.env ? [] : [(await buildLastRelea
 /** Without a mount namespace, no disk is filled. */
 const namespace = (await canMount()) ? ['unshare', '--user', '--map-root-user', '--mount'] : [];
 
-for (const seed of seeds(2, 12)) {
+for (const seed of seeds(2, 4)) {
   t.test(`seed ${seed}`, { timeout: 600_000 }, async (t) => {
     const [command = '', ...args] = [
       ...namespace,

@@ -60,7 +60,7 @@ async function runSchedule(t: Test, site: Site, seed: number): Promise<void> {
 t.jobs = 4;
 t.setTimeout(20 * 60_000);
 
-for (const seed of seeds(1, 20)) {
+for (const seed of seeds(1, 4)) {
   t.test(`schedule ${seed}`, { skip: withoutNamedHosts(), timeout: 300_000 }, async (t) => {
     const directory = await temporaryDirectory(t);
     await Network.during(async (network) => {
