@@ -43,7 +43,7 @@ t.test(
     await writeFile(join(clone, 'orders.mjs'), program);
     const order = async (launch: string) => {
       const process = shell(launch);
-      t.strictSame([await process.exited, process.output], [0, "{ item: 'tea' }\n"], launch);
+      t.strictSame([await process.exited, process.output], [0, '{"item":"tea"}\n'], launch);
     };
     const append = async (text: string) => {
       const command = shell(`${commands.split('\n', 1).join('')}\nloglog append ${text}`);
