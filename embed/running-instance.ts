@@ -14,8 +14,7 @@ import { loadTracing } from '../common/tracing.js';
 import type { LockProcess } from '../records/locks/lock-presence.js';
 import type { Records } from '../records/open-records.js';
 import { openRecords } from '../records/open-records.js';
-import type { LogLogError } from '../proto/errors.js';
-import { asLogLogError } from '../proto/errors.js';
+import { asLogLogError, LogLogError } from '../proto/errors.js';
 import { isolatedLogger } from '../server/node/application-callbacks.js';
 import { Streams } from '../streams/streams.js';
 import { Cleanup } from '../common/cleanup.js';
@@ -160,7 +159,11 @@ async function awaitCluster(
       return await connect(cluster, { ...identity, logger, timeoutMs: clusterWaitMsUsual });
     } catch (error) {
       const { code, message: reason } = asLogLogError(error);
-      if (code !== 'UNAVAILABLE' || systemClock.monotonicMs() >= endMs) throw error;
+      if (code !== 'UNAVAILABLE') throw error;
+      if (systemClock.monotonicMs() >= endMs) {
+        const message = `gave up waiting for the cluster after ${clusterWaitMsMax / 1000} s; ${reason}`;
+        throw new LogLogError(code, message, { cause: error });
+      }
       if (!hasWarned)
         logger.warn({ reason }, 'waiting for the cluster; start it, or check its addresses');
     }
