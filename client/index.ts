@@ -1,7 +1,7 @@
 /** The entry `@loglog/loglog/client`: for a program that talks to a cluster, and runs no node. */
 export type { Logger } from '../common/logger.js';
 export type { Entry } from '../proto/entries.js';
-export type { ErrorCode, ExitKind, LeaderHint, Outcome } from '../proto/errors.js';
+export type { ErrorCode, ExitKind, LeaderHint, Outcome, Retry } from '../proto/errors.js';
 export { errorCodes, LogLogError } from '../proto/errors.js';
 export { entryBytesMax } from '../proto/limits.js';
 export type { ListLogsReply, LogInfo, LogRetention } from '../proto/logs.js';

@@ -12,7 +12,10 @@ import type { ClusterView } from './cluster-view.js';
 
 /** Options of `logs.create`. */
 export interface CreateLogOptions extends CallOptions {
-  /** The number of replicas: 1, 3 or 5. The default is 3, or 1 in a cluster of fewer than three nodes. */
+  /**
+   * The number of replicas: 1, 3 or 5. The default is 3, or 1 in a cluster of fewer than three nodes. When `open` grows a
+   * single node to a cluster, it also replicates the existing logs.
+   */
   readonly replicaCount?: number;
   /**
    * The IDs of the nodes to hold the replicas. By default, the reachable nodes with the fewest replicas are chosen, in

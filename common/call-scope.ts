@@ -12,9 +12,9 @@ import { assert, LogLogError } from '../proto/errors.js';
 /** The timeout and cancellation options that most calls accept. */
 export interface CallOptions {
   /** The timeout of the call in milliseconds, including retries. It is 30 s unless the call states another default. */
-  readonly timeoutMs?: number;
+  readonly timeoutMs?: number | undefined;
   /** Aborting it cancels the call. */
-  readonly signal?: AbortSignal;
+  readonly signal?: AbortSignal | undefined;
 }
 
 export const callOptionTypes: OptionTypes<CallOptions> = {

@@ -23,7 +23,7 @@ export function cursorsCommand(): Command {
   return commandOnCluster('cursors', 'list consumer cursors and their lag')
     .addOption(logOption())
     .description(
-      'List the cursors of a log with their offsets and their lag. Without --log, also list the consumers of every named log.',
+      'List the cursors of a log with their offsets and their lag. Without --log, also list the consumers of every named log. Names that begin with machine/ mark the snapshots of state machines, and their lag is normal.',
     )
     .addOption(timeoutOption('the request', '10s'))
     .addHelpText('after', examples('loglog cursors', 'loglog cursors --json | jq .cursors'))

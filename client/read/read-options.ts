@@ -21,7 +21,8 @@ export interface ReadOptions {
   /**
    * Resumes at the cursor with this name, and saves the progress to it. An entry counts as processed when the loop
    * requests the next one, so delivery is at least once. `from`, `since` and `last` apply only if the cursor does not
-   * exist yet.
+   * exist yet. A cursor does not exclude other readers. To keep one replica active, read within `locks.request`, and
+   * pass its `signal`.
    */
   readonly cursor?: string | undefined;
   /**
