@@ -160,7 +160,13 @@ t.test('the pods become a cluster, scale out and in, and stop', async (t) => {
   });
   const stopAdded = start(added);
   await untilCommand('the new pod to run', () => answers(added, container.livenessProbe));
-  await exec('loglog members add loglog-3=loglog-3.loglog:7601');
+  // The probe succeeds while the node is still starting, and the leader waits only five seconds for it.
+  await untilCommand('the new pod to be added', async () => {
+    const command = 'loglog members add loglog-3=loglog-3.loglog:7601'.split(' ');
+    const { status, stderr } = await resultOf(runIn('loglog-0', command));
+    if (status !== 0 && !/does not respond/.test(stderr)) t.fail(stderr);
+    return status === 0;
+  });
   await untilCommand('the new pod to be ready', () => answers(added, container.readinessProbe));
   // The other nodes learn within a second that the pod can take replicas.
   await untilCommand('a replica on the new pod', async () => {
