@@ -64,11 +64,13 @@ for (const [size, prefix, seed] of [
     for (const path of deleted) await small.run(small.on().delete(path));
     await cluster.clock.pass(10_000);
     const more = await small.run(fill(gateways(), `${prefix}more-`));
+    t.ok(more.paths.length >= deleted.length / 2, `${more.paths.length} fit at once`);
+    // A shard reclaims garbage with a delay when only the other shard's state makes space short.
+    await cluster.clock.pass(10_000);
+    const last = await small.run(fill(gateways(), `${prefix}last-`));
     // The first fill is no measure of the capacity: concurrent writers to several shards can exceed it by a seventh.
-    t.ok(
-      paths.length + more.paths.length >= streamsMin,
-      `${more.paths.length} fit beside ${paths.length}: ${more.errors[0]?.message}`,
-    );
+    const count = paths.length + more.paths.length + last.paths.length;
+    t.ok(count >= streamsMin, `${count} fit: ${last.errors[0]?.message}`);
     t.same(
       small.logged.filter((line) => /disk is full|stopped/.test(line)),
       [],
@@ -116,8 +118,10 @@ t.test('the refusal names what keeps the log from shrinking', async (t) => {
   t.ok((await small.run(fill([small.on()], 'more/'))).paths.length > 15);
 });
 
+// A node waits for a reader only while its free space exceeds the size of the log. Here the log holds up to two snapshots
+// with their garbage, 13 MiB in all, and the store takes 4 MiB.
 for (const [volumeBytes, isSlowed] of [
-  [28 * MiB, true],
+  [(2 * 13 + 4 + 1) * MiB, true],
   [Infinity, false],
 ] as const) {
   t.test(`a reader of a busy log is not overtaken, with volumes of ${volumeBytes}`, async (t) => {
