@@ -33,7 +33,7 @@ interface Watched {
   service: LogLogService | undefined;
   status: NodeStatus | undefined;
   trust: Trust;
-  /** Of the last status, also after its process has ended. */
+  /** Of the last status in which the node was admitted, also after its process has ended. */
   incarnation: number | undefined;
 }
 
@@ -225,7 +225,7 @@ export class Monitor {
     this.onStatus?.(status);
     this.#checkStaging(node, status);
     if (!isSame) this.#check(watched, status, before);
-    watched.incarnation = status.incarnation;
+    if (status.admitted) watched.incarnation = status.incarnation;
     this.#removedOffset = Math.max(this.#removedOffset, localOffsetOf(status));
   }
 
@@ -243,7 +243,7 @@ export class Monitor {
 
   /**
    * A restarted node still has all that it ever said was durable. Corruption in a part that its peers have trimmed or
-   * evicted cannot be repaired, so the node may truncate its log there, but only as a new incarnation.
+   * evicted cannot be repaired, so the node may truncate its log there, but not as an admitted incarnation.
    */
   #checkStart({ node, log, trust, incarnation }: Watched, status: NodeStatus): void {
     if (trust === 'forgetful' || status.durableOffset >= log.end) return;

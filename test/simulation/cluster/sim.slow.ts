@@ -11,6 +11,9 @@ const delayedSessionSeed = 659_592_223;
 /** A removed node has corruption in a segment that the members have evicted since. */
 const evictedCorruptionSeed = 217_475_886;
 
+/** Such a node truncates its log again before its new incarnation has been admitted. */
+const unadmittedCorruptionSeed = 186_371_201;
+
 // A seed takes two to three seconds of CPU time.
-testSeeds('survive', [delayedSessionSeed, ...seeds(1, 38)]);
+testSeeds('survive', [delayedSessionSeed, unadmittedCorruptionSeed, ...seeds(1, 38)]);
 testSeeds('halt', [evictedCorruptionSeed, ...seeds(1, 19)]);
