@@ -192,8 +192,9 @@ export class NodeHealth {
     // With one node, a status request only shows whether the link is congested.
     if (!this.hasPeers && (intervalMs === slowCheckMs || id === this.#source.localNode)) return;
     if (this.#observations.get(id)?.problem !== undefined) return this.#probeAll(intervalMs);
-    // One request per node serves the waiting calls of all named logs.
-    if (root !== this && intervalMs === slowCheckMs && root.#vouchesFor(id)) return;
+    // One request per node serves the waiting calls of all named logs. Each is first looked up, which is slow during an election.
+    const isLocated = root !== this && this.#source.members().length > 0;
+    if (isLocated && intervalMs === slowCheckMs && root.#vouchesFor(id)) return;
     if (this.#isDue(id, intervalMs)) this.#source.poll(id, intervalMs === slowCheckMs);
   }
 

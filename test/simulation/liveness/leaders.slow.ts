@@ -7,3 +7,5 @@ testScenarios((name) => name.startsWith('leader/'));
 testSeed('leader/hung-disk', 20270102);
 // A write at the local node shares a revocation that fails at another node.
 testSeed('leader/disconnected', 20270108);
+// A shard's reader has used only its own node, so its client must have looked up the shard before the election.
+testSeed('leader/slow-disk', 186371186);
