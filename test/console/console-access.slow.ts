@@ -167,10 +167,8 @@ t.test('the overview omits the logs of other clients', async (t) => {
   );
   t.notMatch(socket.transcript, 'payroll');
   await t.rejects(socket.ask('entries', { log: 'missing' }), denied, 'whether or not a log exists');
-  t.equal(
-    nodes[0]?.certificateExpiryMs,
-    Date.parse(new X509Certificate(readFileSync(tls.cert)).validTo),
-  );
+  // The CA has the same lifetime and was created first, so it ends the chain.
+  t.equal(nodes[0]?.certificateExpiryMs, Date.parse(new X509Certificate(ca).validTo));
   t.ok(Number(nodes[0]?.diskFreeBytes) > 0 && Number(nodes[0]?.commitMicros) > 0);
   t.ok(findings.some(({ title }) => title === 'Certificate expires soon'));
 });
