@@ -2,7 +2,7 @@
  * Faults of a host that a test cannot cause without privileges. This module is preloaded into a node
  * (`node --import`), and follows the JSON file that the variable HOST_FAULTS names.
  */
-import dns from 'node:dns';
+import dns from 'node:dns/promises';
 import { existsSync, readFileSync } from 'node:fs';
 import type { FileHandle } from 'node:fs/promises';
 import { open } from 'node:fs/promises';
@@ -44,10 +44,10 @@ performance.now = () => monotonicMs() + (faults.elapsedMs ?? 0);
 
 const { lookup } = dns;
 Object.assign(dns, {
-  lookup(host: string, ...rest: unknown[]): void {
+  async lookup(host: string, ...rest: unknown[]): Promise<unknown> {
     const { dnsError: code } = faults;
-    if (code === undefined || host !== 'localhost') Reflect.apply(lookup, dns, [host, ...rest]);
-    else setImmediate(rest.at(-1) as (error: Error) => void, systemError(code));
+    if (code !== undefined && host === 'localhost') throw systemError(code);
+    return Reflect.apply(lookup, dns, [host, ...rest]);
   },
 });
 
