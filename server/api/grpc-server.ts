@@ -34,6 +34,9 @@ export const clientMemory: MemoryLimits = {
 
 const connectionsMaxDefault = 4096;
 
+/** Longer than on the other ports, because an application may block for seconds during its handshake. */
+export const clientHandshakeMsMax = 30_000;
+
 /** The service for a caller. Throws a LogLogError for one that gets none. */
 export type Admit = (caller: Caller) => NodeApi | Promise<NodeApi>;
 
@@ -53,11 +56,17 @@ export class GrpcServer {
   readonly address: string;
   readonly #sockets: SocketServer;
   readonly #connections: ClientConnections;
+  /** Every TCP connection, including those whose TLS handshake is unfinished. */
+  readonly #accepted = new Set<Socket>();
 
   private constructor(address: string, sockets: SocketServer, connections: ClientConnections) {
     this.address = address;
     this.#sockets = sockets;
     this.#connections = connections;
+    sockets.on('connection', (socket) => {
+      this.#accepted.add(socket);
+      socket.once('close', () => this.#accepted.delete(socket));
+    });
   }
 
   /** Throws ADDRESS_IN_USE or CONFIG_INVALID when it cannot listen there. */
@@ -97,6 +106,7 @@ export class GrpcServer {
   async close(graceMs: number): Promise<void> {
     const closed = new Promise<void>((resolve) => this.#sockets.close(() => resolve()));
     await this.#connections.close(graceMs);
+    for (const socket of this.#accepted) socket.destroy();
     await closed;
   }
 }
@@ -118,7 +128,12 @@ function createSockets(
 ): SocketServer {
   if (certificates === undefined) return createServer({ noDelay: true }, onSocket);
   const options = serverOptions(certificates.content, mustCertify);
-  const server = createSecureServer({ ...options, ALPNProtocols: ['h2'], noDelay: true }, onSocket);
+  const server = createSecureServer(
+    { ...options, handshakeTimeout: clientHandshakeMsMax, ALPNProtocols: ['h2'], noDelay: true },
+    onSocket,
+  );
+  // Unlike the HTTP servers, a plain TLS server only reports a handshake that times out.
+  server.on('tlsClientError', (_, socket) => socket.destroy());
   renewCertificates(server, certificates);
   return server;
 }

@@ -1,11 +1,12 @@
-/** A TLS handshake that completes during a shutdown does not keep the node from stopping. */
+/** A TLS handshake that completes during a shutdown, or never, does not keep the node from stopping. */
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { Duplex, PassThrough } from 'node:stream';
 import { connect as connectSecurely } from 'node:tls';
 import t from 'tap';
-import { TestAuthority } from '../../support/certificates.js';
+import { clientHandshakeMsMax } from '../../../server/api/grpc-server.js';
+import { serialNumberAt, TestAuthority } from '../../support/certificates.js';
 import { EmbeddedCluster, until } from '../../support/embedded-cluster.js';
 
 function isRefused(port: number): Promise<boolean> {
@@ -49,3 +50,18 @@ for (const listener of ['address', 'httpAddress', 'peerAddress'] as const)
     await until('the connection to close', () => socket.destroyed, 20_000);
     await t.resolves(stopped);
   });
+
+t.test('a client that never finishes its handshake does not delay the stop', async (t) => {
+  const tls = await (await TestAuthority.create(t)).nodes('n1');
+  const cluster = await EmbeddedCluster.start(t, 1, { tls });
+  const [address = ''] = cluster.addresses;
+  const socket = connect(Number(address.split(':').at(-1)), '127.0.0.1');
+  t.teardown(() => socket.destroy());
+  await once(socket.resume(), 'connect');
+  // Connections are accepted in order, so the node now has the silent one.
+  await serialNumberAt(address, tls);
+
+  const stopped = cluster.stopNode('n1');
+  await until('the connection to close', () => socket.destroyed, clientHandshakeMsMax / 2);
+  await t.resolves(stopped);
+});

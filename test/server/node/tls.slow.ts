@@ -4,6 +4,7 @@ import { readFileSync } from 'node:fs';
 import { copyFile, readFile, writeFile } from 'node:fs/promises';
 import type { IncomingMessage } from 'node:http';
 import { get } from 'node:https';
+import { connect as connectTcp } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import t from 'tap';
@@ -11,8 +12,10 @@ import { liveCertificates } from '../../../common/certificates.js';
 import { quiet } from '../../../common/logger.js';
 import { systemClock } from '../../../common/system.js';
 import { connect } from '../../../index.js';
+import { clientHandshakeMsMax } from '../../../server/api/grpc-server.js';
 import type { CertificateFiles } from '../../support/certificates.js';
 import { serialNumberAt, TestAuthority } from '../../support/certificates.js';
+import { atQuickSize } from '../../support/sizes.js';
 import { temporaryDirectory } from '../../support/temporary.js';
 import { audience, issuer as issuerName, TestIssuer } from '../access/access-fixture.js';
 import { EmbeddedCluster, until } from '../../support/embedded-cluster.js';
@@ -127,4 +130,16 @@ t.test('everybody may probe a node, and only who has the right reads its metrics
   t.equal(await statusOf('/metrics', await authority.client('prometheus')), 200);
   t.equal(await statusOf('/metrics', await authority.client('app')), 403);
   t.equal(await statusOf('/metrics', {}), 403);
+});
+
+t.test('every port closes a connection without a handshake', { skip: atQuickSize }, async (t) => {
+  const tls = await (await TestAuthority.create(t)).nodes('n1');
+  const ports = { http: '127.0.0.1:0', peerListen: '127.0.0.1:0' };
+  const node = (await EmbeddedCluster.start(t, 1, { tls, ...ports })).node('n1');
+  const sockets = [node.address, node.httpAddress, node.peerAddress].map((address) =>
+    connectTcp(Number(address?.split(':').at(-1)), '127.0.0.1').resume(),
+  );
+  t.teardown(() => sockets.forEach((socket) => socket.destroy()));
+  const areClosed = () => sockets.every((socket) => socket.destroyed);
+  await t.resolves(until('the connections to close', areClosed, 2 * clientHandshakeMsMax));
 });
