@@ -97,7 +97,12 @@ t.test('an operator inspects and repairs a running application, and a stopped on
     [queues, deleted, set],
     [{ counts: { failed: 2, waiting: 1 } }, { deleted: 1 }, { status: 0 }],
   );
-  t.match(status, /^3 .*no application/, 'status still reports that the application is stopped');
+  // The message depends on whether another command has the directory open.
+  t.match(
+    status,
+    /^3 .*(no application|the application of .* is stopped)/,
+    'status still reports that the application is stopped',
+  );
   t.same(await json('jobs', 'remove', 'jobs', '--failed', '--yes'), { removed: 2 });
   const kinds = (names: string[]) => new Set(names.map((name) => name.replace(/-\d+$/, '')));
   t.same(kinds(await readdir(directory)), kinds(files));
