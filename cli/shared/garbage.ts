@@ -14,6 +14,8 @@ const heapBytesMax = 128 * 2 ** 20;
 const heapGrowthMax = 2;
 /** A smaller process can afford that garbage. */
 const residentBytesMax = 320 * 2 ** 20;
+/** Replaces `buffersBytesMax` in a larger process, whose allocator is fragmented and has less room for large buffers. */
+const crowdedBuffersBytesMax = 96 * 2 ** 20;
 /** An upper bound of the heap that accepted calls occupy. A larger heap holds state, and is slow to collect. */
 const callsHeapBytesMax = 256 * 2 ** 20;
 /** In a process of this size, such a heap may not double: that would take the node beyond 512 MiB. */
@@ -73,20 +75,32 @@ export function heapFits(
   return liveBytes > callsHeapBytesMax || residentBytes() < crowdedBytesMin;
 }
 
+/** Whether dead buffers may remain. */
+export function buffersFit(
+  bytes: number,
+  { usedBytes, liveHeapBytes }: { readonly usedBytes: number; readonly liveHeapBytes: number },
+  residentBytes: () => number,
+  share = 1,
+): boolean {
+  if (bytes < Math.max(share * crowdedBuffersBytesMax, usedBytes * (1 + garbageShareMax)))
+    return true;
+  if (bytes >= share * buffersBytesMax) return false;
+  return liveHeapBytes > callsHeapBytesMax || residentBytes() < residentBytesMax;
+}
+
 /** V8 allows garbage in proportion to the heap. Without this, a node takes 845 MiB under greedy clients. */
 function garbageCheck(collect: Collect, buffersShare = 1, heapShare = 1): () => void {
   let usedBytes = 0;
   let liveHeapBytes = 0;
+  const residentBytes = (): number => process.memoryUsage.rss();
   return () => {
     const { external_memory: bytes, used_heap_size: heapBytes } = getHeapStatistics();
     // V8 frees buffers in the background after a collection: the least that is seen is in use.
     usedBytes = Math.min(usedBytes, bytes);
     liveHeapBytes = Math.min(liveHeapBytes, heapBytes);
-    const buffersFit =
-      bytes < Math.max(buffersShare * buffersBytesMax, usedBytes * (1 + garbageShareMax));
     if (
-      buffersFit &&
-      heapFits(heapBytes, liveHeapBytes, () => process.memoryUsage.rss(), heapShare)
+      buffersFit(bytes, { usedBytes, liveHeapBytes }, residentBytes, buffersShare) &&
+      heapFits(heapBytes, liveHeapBytes, residentBytes, heapShare)
     )
       return;
     collect();

@@ -1,6 +1,6 @@
 import { spawnSync } from 'node:child_process';
 import t from 'tap';
-import { heapFits, youngGrowthFlag } from '../../cli/shared/garbage.js';
+import { buffersFit, heapFits, youngGrowthFlag } from '../../cli/shared/garbage.js';
 import { v8Flags, warmthFlags } from '../../cli/shared/v8.js';
 
 t.test('this Node.js knows every flag that it is given', async (t) => {
@@ -53,6 +53,21 @@ t.test('the larger a process is, the less garbage its heap may keep', async (t) 
   t.ok(fits(160, 150, 420), 'a collection would gain little');
   t.ok(fits(1900, 1000, 3000), 'a large state');
   t.notOk(fits(2000, 1000, 3000));
+});
+
+t.test('a large process with a small heap keeps fewer dead buffers', async (t) => {
+  const fit = (buffers: number, used: number, heap: number, resident: number) =>
+    buffersFit(
+      buffers * 2 ** 20,
+      { usedBytes: used * 2 ** 20, liveHeapBytes: heap * 2 ** 20 },
+      () => resident * 2 ** 20,
+    );
+  t.ok(fit(90, 10, 30, 500), 'few buffers');
+  t.ok(fit(150, 70, 30, 300), 'a small process');
+  t.notOk(fit(150, 70, 30, 330));
+  t.notOk(fit(170, 70, 30, 300));
+  t.ok(fit(170, 160, 30, 500), 'a collection would gain little');
+  t.ok(fit(150, 70, 1000, 3000), 'a large state is slow to collect');
 });
 
 t.test('a node frees the old generation after a burst', async (t) => {
