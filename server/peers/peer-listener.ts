@@ -73,7 +73,7 @@ export class PeerListener {
   /** Resolves when every socket is closed, including those of the acceptors. */
   close(): Promise<void> {
     const closed = new Promise<void>((resolve) => this.#http.close(() => resolve()));
-    this.#http.closeAllConnections();
+    for (const socket of this.#strangers()) socket.destroy();
     return closed;
   }
 
@@ -93,9 +93,15 @@ export class PeerListener {
     socket.once('close', () => this.#sockets.delete(end));
     const namedLogs = Math.max(0, this.#acceptors.size - 1);
     if (this.#sockets.size <= peerConnectionsMax + connectionsPerLog * namedLogs) return;
+    this.#strangers()[0]?.destroy();
+  }
+
+  /** The connections that have not completed the peer handshake, oldest first. */
+  #strangers(): Socket[] {
     const acceptors = [...this.#acceptors.values()];
-    const oldest = [...this.#sockets].find(([each]) => !acceptors.some((one) => one.isPeer(each)));
-    oldest?.[1].destroy();
+    return [...this.#sockets]
+      .filter(([end]) => !acceptors.some((acceptor) => acceptor.isPeer(end)))
+      .map(([, socket]) => socket);
   }
 }
 

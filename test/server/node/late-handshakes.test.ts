@@ -65,3 +65,29 @@ t.test('a client that never finishes its handshake does not delay the stop', asy
   await until('the connection to close', () => socket.destroyed, clientHandshakeMsMax / 2);
   await t.resolves(stopped);
 });
+
+for (const listener of ['httpAddress', 'peerAddress'] as const)
+  t.test(`a silent connection to ${listener} is closed with the listener`, async (t) => {
+    const tls = await (await TestAuthority.create(t)).nodes('n1');
+    const ports = { http: '127.0.0.1:0', peerListen: '127.0.0.1:0' };
+    const cluster = await EmbeddedCluster.start(t, 1, { tls, ...ports });
+    const address = cluster.node('n1')[listener] ?? '';
+    const port = Number(address.split(':').at(-1));
+    const socket = connect(port, '127.0.0.1').on('error', () => undefined);
+    t.teardown(() => socket.destroy());
+    await once(socket.resume(), 'connect');
+    await serialNumberAt(address, tls);
+
+    const stopped = cluster.stopNode('n1');
+    await until('the listener to close', () => isRefused(port));
+    // A connection that is left to its timeout would still answer a ClientHello.
+    const hello = new PassThrough();
+    const secured = connectSecurely({
+      socket: Duplex.from({ readable: new PassThrough(), writable: hello }),
+    }).on('error', () => undefined);
+    t.teardown(() => secured.destroy());
+    socket.write(((await once(hello, 'data')) as [Buffer])[0]);
+    await until('the connection to close', () => socket.destroyed, 20_000);
+    t.equal(socket.bytesRead, 0);
+    await t.resolves(stopped);
+  });
