@@ -68,8 +68,8 @@ const groups: Readonly<Record<string, readonly Loader[]>> = {
 const exitHelp = `
 Exit status:
   0 success         3 unavailable       6 conflict
-  1 failed         4 deadline          7 denied
-  2 usage          5 outcome unknown   8 trimmed`;
+  1 failed          4 deadline          7 denied
+  2 usage           5 outcome unknown   8 trimmed`;
 
 async function createProgram([name = '']: readonly string[] = []): Promise<Command> {
   const program = new Command('loglog')
