@@ -51,7 +51,7 @@ const flags = new Command('mutants')
   )
   .option(
     '--record <file>',
-    'skip the mutants in this file, and add those that pass; it is reset when all have',
+    'skip the mutants in this file, and add the sample if it passes; it is reset when all have',
   )
   .option('--json', 'nothing but the last line on standard output')
   .parse()
@@ -68,6 +68,9 @@ async function main(): Promise<void> {
     say(`${harmful ? 'NOT CAUGHT' : 'CAUGHT FOR NOTHING'}: ${name}, which ${fault}`);
     process.exitCode = 1;
   }
+  // After a failure, the next run must draw the same sample.
+  if (flags.record !== undefined && !outcomes.some(isWrong))
+    appendFileSync(flags.record, outcomes.map(({ mutation }) => `${mutation.name}\n`).join(''));
   console.log(JSON.stringify(totalsOf(outcomes)));
 }
 
@@ -81,8 +84,6 @@ async function tryAll(
     for (const [mutation, area] of queue) {
       const outcome = await tryOne(mutation, area, seconds);
       outcomes.push(outcome);
-      if (flags.record !== undefined && !isWrong(outcome))
-        appendFileSync(flags.record, `${mutation.name}\n`);
       say(`${outcomes.length}/${chosen.length} ${describe(outcome)}`);
     }
   };
