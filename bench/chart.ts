@@ -30,7 +30,7 @@ path { stroke: #888; stroke-opacity: 0.25 }
   .page { fill: #0d1117 }
 }`;
 
-export interface Bar {
+interface Bar {
   readonly peer: string;
   /** Above 1, LogLog is faster. */
   readonly speedup: number;
@@ -38,7 +38,7 @@ export interface Bar {
   readonly tie?: Tie | undefined;
 }
 
-export interface BarGroup {
+interface BarGroup {
   readonly title: string;
   readonly bars: readonly Bar[];
 }
@@ -57,7 +57,7 @@ export function chartOf(workloads: readonly Pick<WorkloadResult, 'name' | 'ratio
   );
 }
 
-export function drawChart(heading: string, caption: string, groups: readonly BarGroup[]): string {
+function drawChart(heading: string, caption: string, groups: readonly BarGroup[]): string {
   const exponents = groups.flatMap(({ bars }) => bars).map(({ speedup }) => Math.log2(speedup));
   const min = Math.floor(Math.min(-1, ...exponents));
   const max = Math.ceil(Math.max(1, ...exponents));

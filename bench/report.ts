@@ -98,11 +98,7 @@ export function doubtsAbout({ workloads }: Summary): string[] {
 }
 
 /** Replaces the text between the marks of a script in a page, or appends it there. */
-export async function writeReport(
-  script: string,
-  report: string,
-  page = 'bench/RESULTS.md',
-): Promise<void> {
+export async function writeReport(script: string, report: string, page: string): Promise<void> {
   const path = join(repositoryRoot, page);
   const begin = `<!-- Written by \`npm run bench -- ${script}\`: -->`;
   const end = `<!-- Up to here: ${script}. -->`;

@@ -7,7 +7,7 @@ import { countRange, number } from '../../test/support/command-line.js';
 import { invocation, names, runProgram, tell } from '../command.js';
 import { checkDisk, idleMachine } from '../machine.js';
 import { median, pairedRatio, ratioText } from '../ratio.js';
-import { rate, table, writeReport } from '../report.js';
+import { rate, table } from '../report.js';
 import { inDirectory, rotated, settle } from '../run.js';
 import { bullmqQueue } from './bullmq-queue.js';
 import { measureIdleSchedules } from './idle-schedules.js';
@@ -21,7 +21,6 @@ interface Flags {
   readonly rounds: number;
   readonly jobs: number;
   readonly directory: string;
-  readonly report: boolean;
 }
 
 const script = 'groups';
@@ -41,7 +40,6 @@ const command = new Command(script)
   .addOption(names('--only <part,...>', 'parts to run', parts))
   .addOption(number('--rounds <count>', 'rounds of each measurement', countRange, 7))
   .addOption(number('--jobs <count>', 'size of the backlog', countRange, 100_000))
-  .option('--no-report', 'do not write bench/RESULTS.md')
   .option('--directory <directory>', 'a directory on the disk to measure', tmpdir());
 
 function backlogOf({ isSlow }: QueueSystem, { jobs }: Flags): number {
@@ -107,7 +105,5 @@ await runProgram(command, async (flags: Flags, signal) => {
   if (only.includes('idle'))
     sections.push(await inDirectory(directory, 'groups', measureIdleSchedules));
   sections.unshift([`${day}; ${machine()}. Medians of ${rounds} rounds.`]);
-  const report = `${sections.map((lines) => lines.join('\n')).join('\n\n')}\n`;
-  process.stdout.write(report);
-  if (flags.report && flags.only === undefined) await writeReport(script, report);
+  process.stdout.write(`${sections.map((lines) => lines.join('\n')).join('\n\n')}\n`);
 });

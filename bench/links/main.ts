@@ -7,10 +7,9 @@ import { countRange, number, secondsRange } from '../../test/support/command-lin
 import { repositoryRoot } from '../../test/project/repository.js';
 import { invocation, names, runProgram, tell } from '../command.js';
 import { checkDisk, idleMachine } from '../machine.js';
-import { writeReport } from '../report.js';
 import { versionOf } from '../servers.js';
 import type { Results, Row, Scenario } from './results.js';
-import { chartOf, clientLinks, combine, linkWorkloads, markdownOf } from './results.js';
+import { clientLinks, combine, linkWorkloads, markdownOf } from './results.js';
 import { runScenario } from './run.js';
 import type { SystemName } from './systems.js';
 import { systemNames } from './systems.js';
@@ -28,7 +27,6 @@ interface Flags {
   readonly clientCheckout?: string;
   readonly nodeCheckout?: string;
   readonly json?: string;
-  readonly report: boolean;
   readonly directory: string;
 }
 
@@ -53,19 +51,13 @@ const command = new Command(script)
   .option('--client-checkout <directory>', "another build of LogLog's client", builtCheckout)
   .option('--node-checkout <directory>', "another build of LogLog's nodes", builtCheckout)
   .option('--json <file>', 'write the results to this file')
-  .option('--no-report', 'do not update bench/RESULTS.md; only complete results do')
   .option('--directory <directory>', 'a directory on the disk to measure', tmpdir());
 
 async function main(flags: Flags, signal: AbortSignal): Promise<void> {
   const files = command.args;
   const results = files.length > 0 ? combine(files.map(readResults)) : await measure(flags, signal);
-  const report = markdownOf(results);
-  process.stdout.write(report);
+  process.stdout.write(markdownOf(results));
   if (flags.json !== undefined) writeFileSync(flags.json, `${JSON.stringify(results)}\n`);
-  const rowCount = sizes.length * clientLinks.length * workloadNames.length * systemNames.length;
-  if (!flags.report || results.rows.length < rowCount) return;
-  await writeReport(script, report);
-  writeFileSync(join(repositoryRoot, 'bench', 'benchmarks-links.svg'), chartOf(results));
 }
 
 async function measure(flags: Flags, signal: AbortSignal): Promise<Results> {

@@ -1,7 +1,6 @@
-/** What `npm run bench -- links` measures, and its tables and chart. */
-import { drawChart } from '../chart.js';
+/** What `npm run bench -- links` measures, and its tables. */
 import type { Ratio } from '../ratio.js';
-import { pairedRatio, ratioText, tieOf } from '../ratio.js';
+import { pairedRatio, ratioText } from '../ratio.js';
 import { table, titles } from '../report.js';
 import type { AppendWorkload } from '../workloads.js';
 import { burstKiB } from './network.js';
@@ -98,23 +97,6 @@ export function markdownOf({ day, machine, commands, settings, rows }: Results):
     ...tables,
     `MB/s of acknowledged entries. The last column has the bytes that LogLog's client sent per appended byte. All systems are driven from Node.js, which used at most ${cores.toFixed(2)} cores. ${versions.join('; ')}`.trim(),
   ].join('\n\n')}\n`;
-}
-
-export function chartOf({ settings, rows }: Results): string {
-  const groups = clientLinks.flatMap((client) =>
-    linesOf(rows.filter((row) => row.client === client)).map((line) => ({
-      title: `${client} client, ${line.nodes} nodes, ${line.workload}`,
-      bars: others.flatMap((name) => {
-        const ratio = ratioOf(line, name);
-        return ratio ? [{ peer: titles[name], speedup: ratio.median, tie: tieOf(ratio) }] : [];
-      }),
-    })),
-  );
-  return drawChart(
-    `Append throughput on links of ${settings.mbit} Mbit/s`,
-    'Right of 1×, LogLog has higher throughput. Logarithmic scale.',
-    groups,
-  );
 }
 
 /** One workload on one cluster size. */

@@ -7,7 +7,7 @@ import { tuneV8 } from '../../cli/shared/v8.js';
 import { number, secondsRange } from '../../test/support/command-line.js';
 import { invocation } from '../command.js';
 import { checkDisk, idleMachine } from '../machine.js';
-import { table, writeReport } from '../report.js';
+import { table } from '../report.js';
 import { measureFailover } from './failover.js';
 import { measureMemory } from './memory.js';
 import { measureReaders } from './scale-readers.js';
@@ -42,7 +42,6 @@ interface Flags {
   readonly only?: readonly Part[];
   readonly quick?: true;
   readonly seconds?: number;
-  readonly report: boolean;
   readonly directory: string;
 }
 
@@ -61,7 +60,6 @@ const command = new Command('scale')
       secondsRange,
     ),
   )
-  .option('--no-report', 'leave bench/RESULTS.md alone, as all but whole runs do')
   .option('--directory <directory>', 'on the disk to be measured', tmpdir())
   .action(main);
 
@@ -96,8 +94,6 @@ async function main(flags: Flags): Promise<void> {
     '',
   ];
   process.stdout.write(report.join('\n'));
-  const isWhole = flags.only === undefined && flags.quick === undefined;
-  if (flags.report && isWhole) await writeReport('scale', report.join('\n'));
 }
 
 function parseParts(text: string): Part[] {

@@ -1,6 +1,6 @@
 import t from 'tap';
 import type { Results, Row } from '../../../bench/links/results.js';
-import { chartOf, combine, markdownOf } from '../../../bench/links/results.js';
+import { combine, markdownOf } from '../../../bench/links/results.js';
 
 function resultsOf(client: Row['client'], ours: number, theirs: number): Results {
   const row = { nodes: 3, client, workload: '16KiB-64', copies: 1.5, driverCores: 0.1 };
@@ -32,12 +32,10 @@ const unlimited = resultsOf('unlimited', 10e6, 5e6);
 const limited = resultsOf('limited', 4e6, 5e6);
 
 t.test('the report shows both cases with their commands, and marks losses', async (t) => {
-  const results = combine([limited, unlimited]);
-  const report = markdownOf(results);
+  const report = markdownOf(combine([limited, unlimited]));
   t.match(report, '| 3 | `16KiB-64` | 10.00 | 5.00 | – | 2.00 (1.80–2.00) | – | 1.5 |');
   t.match(report, '| 3 | `16KiB-64` | 4.00 | 5.00 | – | **0.80 (0.72–0.80)** | – | 1.5 |');
   t.match(report, /--client limited\n.*--client unlimited/);
-  t.match(chartOf(results), /class="faster".*2\.00×.*class="slower".*0\.80×/s);
 });
 
 t.test('results that overlap or have different settings are not combined', async (t) => {
