@@ -1,11 +1,13 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import t from 'tap';
+import { runMutant } from './child.js';
 import { areas, mutations } from './mutants.js';
 import { findPlace, mutate } from './mutation.js';
 import { totalsOf } from './outcome.js';
 import { rules } from './rules.js';
 import { readProduct } from './source-search.js';
+import { failureIn } from './tap-output.js';
 
 /** Parses modules without running them, which Node.js offers behind a flag. */
 const parser = `
@@ -81,4 +83,13 @@ t.test('only harmful mutants count, and only the simulation counts seeds', async
   ];
   t.same(totalsOf(outcomes), { mutants: 4, caught: 3, medianSeeds: 100 });
   t.same(totalsOf([]), { mutants: 0, caught: 0, medianSeeds: null });
+});
+
+t.test('the files after a top-level teardown still run', { timeout: 120_000 }, async (t) => {
+  const ended = await runMutant('committed-body-kept', 'plain-tests.js', [], {
+    silenceMsMax: 100_000,
+    tests: ['mutants/root-teardown.js', 'server/replica/pool.test.js'],
+  });
+  t.equal(failureIn(ended), 'held bodies are dropped when their batches are committed');
+  t.equal(ended.exitCode, 1);
 });

@@ -11,10 +11,17 @@ const files = JSON.parse(process.env['LOGLOG_TESTS'] ?? '') as readonly string[]
 // A file may ask for concurrent tests. They would still be running when the next file blocks the event loop, and time out.
 Object.defineProperty(t, 'jobs', { get: () => 1, set() {} });
 
+// Once the root has a teardown, tap ends it during any slow import, and then ignores the remaining files with status 0.
+const teardowns: (() => unknown)[] = [];
+for (const name of ['teardown', 'after'])
+  Object.defineProperty(t, name, { value: (each: () => unknown) => teardowns.unshift(each) });
+
 for (const file of files) {
   const beganMs = performance.now();
   await import(`../${file}`);
   // The tests of the file are queued in tap, and this one after them.
-  await t.test(file, async () => {});
+  await t.test(file, async () => {
+    for (const each of teardowns.splice(0)) await each();
+  });
   t.comment(passedComment(file, performance.now() - beganMs));
 }
