@@ -73,7 +73,7 @@ export class PeerListener {
   /** Resolves when every socket is closed, including those of the acceptors. */
   close(): Promise<void> {
     const closed = new Promise<void>((resolve) => this.#http.close(() => resolve()));
-    for (const socket of this.#strangers()) socket.destroy();
+    for (const socket of this.#unauthenticated()) socket.destroy();
     return closed;
   }
 
@@ -93,11 +93,11 @@ export class PeerListener {
     socket.once('close', () => this.#sockets.delete(end));
     const namedLogs = Math.max(0, this.#acceptors.size - 1);
     if (this.#sockets.size <= peerConnectionsMax + connectionsPerLog * namedLogs) return;
-    this.#strangers()[0]?.destroy();
+    this.#unauthenticated()[0]?.destroy();
   }
 
   /** The connections that have not completed the peer handshake, oldest first. */
-  #strangers(): Socket[] {
+  #unauthenticated(): Socket[] {
     const acceptors = [...this.#acceptors.values()];
     return [...this.#sockets]
       .filter(([end]) => !acceptors.some((acceptor) => acceptor.isPeer(end)))
