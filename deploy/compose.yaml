@@ -1,9 +1,9 @@
 # Three nodes of `loglog serve`. See docs/guide/containers.md.
-#   docker build --tag loglog:0.12.0 --file deploy/Dockerfile .
+#   docker build --tag loglog:0.13.0 --file deploy/Dockerfile .
 #   docker compose --file deploy/compose.yaml up --wait
 # An application in the same network sets LOGLOG_CLUSTER=loglog1,loglog2,loglog3 and the same LOGLOG_SECRET.
 x-node: &node
-  image: loglog:0.12.0
+  image: loglog:0.13.0
   command: [serve]
   environment:
     LOGLOG_PEERS: loglog1,loglog2,loglog3
