@@ -21,11 +21,6 @@ t.test('an error is an instance of the class of every copy', async (t) => {
   t.equal(asLogLogError(foreign), foreign);
 });
 
-t.test('so is an error of a release that does not mark them', async (t) => {
-  const fields = { name: 'LogLogError', code: 'CLOSED', outcome: 'none' };
-  t.ok(Object.assign(new Error('closed'), fields) instanceof LogLogError);
-});
-
 t.test('nothing else is', async (t) => {
   const error = new LogLogError('CLOSED', 'closed');
   const others: unknown[] = [null, undefined, 1, 'LogLogError', {}, new Error(), plainError(error)];

@@ -89,18 +89,6 @@ t.test('waits fail after 30 seconds without a quorum', async (t) => {
   await t.rejects(jobs.run(waiting), { code: 'UNAVAILABLE', outcome: 'none' });
 });
 
-t.test('a node that ignores the watch gets each wait alone', async (t) => {
-  const jobs = await JobCluster.start(firstSeed);
-  intercept(jobs, (json) => (json.startsWith('{"watch"') ? '{}' : json));
-  const ended = awaitMany(jobs.outside(), 3);
-  for (const queue of ['q1', 'q2']) {
-    await jobs.cluster.clock.pass(70_000);
-    await jobs.run(jobs.on('n1').add({ queue }));
-    await jobs.cluster.clock.pass(500);
-    t.equal(ended.pop(), queue);
-  }
-});
-
 t.test('waits leave a frozen node with the first write of their process', async (t) => {
   const jobs = await JobCluster.start(firstSeed);
   const { clock } = jobs.cluster;

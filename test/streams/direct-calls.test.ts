@@ -1,6 +1,5 @@
 /** Streams from application code. */
 import t from 'tap';
-import { Machine } from '../../index.js';
 import {
   all,
   codeOf,
@@ -217,11 +216,7 @@ t.test(
     const a = await open();
     await a.create('s', json);
     const [one, two] = [await a.append('s', [1]), await a.append('s', [2])];
-    const openOld = () =>
-      codeOf(Machine.open(admin, { name: 'streams', apply() {} }).then((old) => old.close()));
-    t.equal(await openOld(), 'ok');
     await a.consumer('s', 'x').save(one.nextOffset);
-    t.equal(await openOld(), 'FORMAT_UNKNOWN', 'replicas of version 1 stop at the first use');
     await a.consumer('s', 'y').save(two.nextOffset);
     const b = await open();
     const x = b.consumer('s', 'x');

@@ -90,7 +90,7 @@ t.test('options of another type, missing ones and unknown ones are rejected by n
   const rejects = (options: object, message: RegExp) =>
     t.rejects(started(options), { code: 'CONFIG_INVALID', message });
   await rejects({ directory: '/data' }, /^Node.start needs the option id, a string$/);
-  await rejects({ id: 'n1', directory: t.testdir() }, /clusterName .* is required/);
+  await rejects({ id: 'n1', directory: t.testdir() }, /needs the option clusterName/);
   await rejects({ id: 'n1', clusterName: 'orders' }, /needs the option directory/);
   await rejects({ ...valid, id: 1 }, /^option id of Node.start must be a string, got 1$/);
   await rejects({ ...valid, clusterID: 'a' }, /has no option 'clusterID'; it takes id, /);
