@@ -90,7 +90,7 @@ groups:
         annotations:
           summary: '{{ $labels.job }}{{ with $labels.log }} (log {{ . }}){{ end }} cannot reclaim {{ $value | humanize1024 }}B of superseded entries'
           description: >-
-            `loglog status` names what holds them, and the remedy. In a cluster that predates 0.4.0,
+            `loglog status` names what holds them, and the remedy. If the data predates 0.4.0,
             run `loglog reclaim` without --log, or restart the nodes with --keep-history to keep them.
 
       - alert: LogLogFollowerBehind
@@ -261,7 +261,6 @@ groups:
             and run `loglog groups retry {{ $labels.group }}`, or delete the dead letters of a stream
             with `loglog groups discard {{ $labels.group }} PATH`.
 
-      # Before version 4 of the streams, exclude groups whose handlers delete their own stream.
       - alert: LogLogGroupMissesData
         expr: max by (job, group) (increase(loglog_group_missed_bytes_total[1h])) > 0
         labels:

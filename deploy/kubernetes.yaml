@@ -40,7 +40,8 @@ spec:
     matchLabels: { app: loglog }
   # A new cluster begins once all nodes have found each other, so none can wait for the one before it.
   podManagementPolicy: Parallel
-  # An upgrade still replaces one pod after the other. Each has some time to catch up with the log.
+  # A change still replaces one pod after the other. Each has some time to catch up with the log.
+  # Before you change the release of LogLog, scale to 0 replicas; see docs/operations/upgrades.md.
   updateStrategy: { type: RollingUpdate }
   minReadySeconds: 10
   template:

@@ -59,7 +59,6 @@ t.test('bootstrap with TLS, change the members, and use named logs', async (t) =
   const [backUp, upgrade] = codeIn('upgrades.md: Upgrades', 2);
   t.match(await shell.retry(backUp), 'before-upgrade/logs/orders');
   t.match(await shell.retry(upgrade), 'was already complete');
-  t.match(await follow('versions.md: Upgrade the nodes'), 'protocol version');
   t.match(await follow('backup-and-recovery.md: Back up'), 'backup-orders/logs/orders');
   await shell.run('loglog append exported');
   await shell.run(codeIn('backup-and-recovery.md: Export and import', 1)[0]);
