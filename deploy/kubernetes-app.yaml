@@ -51,7 +51,8 @@ spec:
     matchLabels: { app: app }
   # `open` waits until all nodes have found each other, so no pod can wait for the one before it.
   podManagementPolicy: Parallel
-  # A deployment still replaces one pod after the other.
+  # A deployment still replaces one pod after the other. Before you change the release of LogLog,
+  # scale to 0 replicas; see docs/operations/upgrades.md.
   updateStrategy: { type: RollingUpdate }
   minReadySeconds: 10
   template:
