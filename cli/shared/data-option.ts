@@ -15,7 +15,7 @@ const dataCommands =
   /^(keys|jobs|locks|groups|console|backup|append|cat|tail|end|cursors)( |$)|^streams (list|show|append|tail|delete)$|^logs (list|adopt)$/;
 
 /** These depend on the application's state or release, so the node of another command cannot stand in for it. */
-const applicationCommands = /^(status|health|upgrade|streams upgrade)( |$)/;
+const applicationCommands = /^(status|health|upgrade)( |$)/;
 
 /** Adds it to every command that connects to a cluster, including subcommands. */
 export function addDataOption(command: Command, path = command.name()): void {

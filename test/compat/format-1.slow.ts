@@ -200,7 +200,7 @@ t.test('the commands of the manual migrate a directory, and translate an offset'
       .replace('/var/lib/loglog', data)
       .replace('OLD_OFFSET', String(last?.offset)),
   );
-  const [migrate, translate] = codeIn('versions.md: Migrate from disk format 1', 2);
+  const [migrate, translate] = codeIn('upgrades.md: Migrate from disk format 1', 2);
   await shell.run(migrate);
   const from = Number(await shell.run(translate));
   await using node = await Node.start({ id: 'n1', clusterName: 'example', directory: data });
