@@ -1,6 +1,7 @@
 /** The directory of `open()` in stored-release.ts: background work from 0.3.0, reclaiming from 0.4.0, jobs from 0.5.0. */
 import type { Test } from 'tap';
 import { quiet } from '../../common/logger.js';
+import { spaceIn } from '../../console/backend/checks/log-checks.js';
 import type { LogLog } from '../../index.js';
 import { open } from '../../index.js';
 import { until } from '../support/embedded-cluster.js';
@@ -14,7 +15,7 @@ import { isAtLeast, withBullmq } from './releases.js';
 const options = { segmentBytesMax: 256 * 1024, handleSignals: false, logger: quiet };
 const billing = { prefix: 'orders/', attempts: 1, onError() {} };
 
-interface Jobs {
+export interface Jobs {
   readonly backlog: string;
   readonly fence: number;
 }
@@ -84,6 +85,8 @@ export async function checkEmbedded(
     await using loglog = await open({ ...options, ...threadAtFullSize, directory });
     const { streams } = loglog;
     t.equal((await firstOffsetOf(loglog)) > 0, isAtLeast(version, '0.4.0'), 'reclaimed history');
+    const { reclaims } = spaceIn(await loglog.client.status()) ?? {};
+    t.equal(reclaims, isAtLeast(version, '0.4.0'), 'older data is reclaimed only on request');
     t.match(await streams.groups.list(), [{ name: 'billing', parked: 1 }, { name: 'report' }]);
     t.match(await all(streams.groups.failures('billing')), [{ error: /card declined/ }]);
     await streams.groups.retry('billing');

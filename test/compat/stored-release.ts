@@ -52,7 +52,7 @@ const parts: readonly Part[] = [
   },
   {
     name: 'keys',
-    isIn: (version) => isAtLeast(version, '0.9.1'),
+    isIn: (version) => isAtLeast(version, '0.9.0'),
     store: storeKeys,
     check: checkKeys,
   },
@@ -78,11 +78,22 @@ async function zeroFillers(root: string): Promise<void> {
   }
 }
 
-export async function checkRelease(t: Test, version: Version): Promise<void> {
+/** Extracts `NAME.tgz` into a temporary directory, and returns that directory. */
+export async function unpack(t: Test, name: string): Promise<string> {
   const root = await temporaryDirectory(t);
-  await tar('-xzf', join(vectorsDirectory, `${version}.tgz`), '-C', root);
+  await tar('-xzf', join(vectorsDirectory, `${name}.tgz`), '-C', root);
+  return root;
+}
+
+/** Reads `NAME.json`, which describes what the release wrote, from an unpacked fixture. */
+export async function expectedIn<Expected>(root: string, name = 'expected'): Promise<Expected> {
+  return JSON.parse(await readFile(join(root, `${name}.json`), 'utf8')) as Expected;
+}
+
+export async function checkRelease(t: Test, version: Version): Promise<void> {
+  const root = await unpack(t, version);
   for (const { name, check } of parts.filter(({ isIn }) => isIn(version))) {
-    const expected = JSON.parse(await readFile(join(root, `${name}.json`), 'utf8')) as never;
+    const expected = await expectedIn<never>(root, name);
     await t.test(name, (t) => check(t, version, join(root, name), expected));
   }
 }
@@ -93,7 +104,12 @@ async function keepData(cluster: ProcessCluster, directory: string): Promise<voi
   await cp(cluster.process('n1').plan.directory, join(directory, 'data'), { recursive: true });
 }
 
-async function serveData(t: Test, directory: string, flags: string[]): Promise<ProcessCluster> {
+/** Starts a node on a copy of `data` in `directory`. Changes to `flags` apply from its next start. */
+export async function serveData(
+  t: Test,
+  directory: string,
+  flags: string[],
+): Promise<ProcessCluster> {
   const cluster = await ProcessCluster.plan(t, 1, flags);
   await cp(join(directory, 'data'), cluster.nodes[0]?.directory ?? '', { recursive: true });
   await cluster.start();
