@@ -85,7 +85,7 @@ async function openChecked(
     name: 'count',
     directory: join(stores, 'count'),
     snapshotBytes: 65_536,
-    apply: ({ store }: Command) => void store.set('count', (store.get<number>('count') ?? 0) + 1),
+    apply: ({ store }: Command) => store.set('count', (store.get<number>('count') ?? 0) + 1),
   });
   await machine.barrier();
   t.equal(machine.store.get('count'), 8);
