@@ -62,6 +62,8 @@ function recordOffset({ offset, store }: Command): number {
 
 export class MixedApplication implements AsyncDisposable {
   readonly loglog: LogLog;
+  /** The number of commands that this instance's machines have applied themselves. */
+  applyCalls = 0;
   readonly #queue: Queue;
   readonly #close: () => Promise<void>;
   /** By the name of their log. */
@@ -113,7 +115,10 @@ export class MixedApplication implements AsyncDisposable {
         name,
         directory: join(directory, name),
         snapshotBytes: 64 * 1024,
-        apply: recordOffset,
+        apply(command: Command) {
+          app.applyCalls++;
+          return recordOffset(command);
+        },
       });
       app.#machines.set(log, machine);
     }

@@ -84,15 +84,18 @@ export async function storeMixed(
   });
 }
 
+/** Without `stores`, the application's machines are rebuilt from the log. */
 async function checkApplication(
   t: Test,
   { addresses }: ProcessCluster,
-  stores: string,
   { contents, heldFence }: Mixed,
+  stores?: string,
 ): Promise<void> {
-  await using app = await MixedApplication.open(t, current, addresses, stores);
+  const directory = stores ?? (await temporaryDirectory(t));
+  await using app = await MixedApplication.open(t, current, addresses, directory);
   const { fences, ...readable } = contents;
   t.strictSame(await app.read(), readable, 'entries, cursors, machines, streams, keys and jobs');
+  if (stores !== undefined) t.equal(app.applyCalls, 0, 'the stores are reused');
   const { locks, streams } = app.loglog;
   const held = await loglog(current, 'locks', '--json', '--cluster', addresses.join());
   t.match(JSON.parse(held), { name: 'held', holder: { fence: heldFence } });
@@ -108,7 +111,7 @@ async function checkApplication(
   t.ok((contents.keys['latest']?.version ?? 0) > versionMax, 'key versions increase');
 }
 
-/** The logs record another URL. They move to this one without access to that, because it has all objects. */
+/** The logs record the URL at which they were written. This copy has all objects, so they move without accessing that URL. */
 function archiveUrlIn(directory: string): string {
   return pathToFileURL(join(directory, 'archive')).href;
 }
@@ -123,11 +126,11 @@ export async function checkMixed(
   const cluster = await planStoredNodes(t, directory, stored.nodeCount, [...flags, ...archive]);
   if (isInterrupted) await interruptFirstStart(cluster);
   await cluster.start();
-  await checkApplication(t, cluster, join(directory, 'stores'), stored);
+  await checkApplication(t, cluster, stored, join(directory, 'stores'));
   await cluster.killNodes(cluster.ids);
 }
 
-/** Restores one node. The application has no stores, so its machines begin with their snapshots. */
+/** Restores all logs on one node. */
 export async function checkMixedRestore(
   t: Test,
   directory: string,
@@ -143,6 +146,6 @@ export async function checkMixedRestore(
   await until('three replicas', async () => (await client.logs.list()).unregistered.length === 3);
   const adopt = ['logs', 'adopt', '--all', '--replace', '--timeout', '2m'];
   await loglog(current, ...adopt, '--cluster', cluster.addresses.join());
-  await checkApplication(t, cluster, await temporaryDirectory(t), stored);
+  await checkApplication(t, cluster, stored);
   await cluster.killNodes(cluster.ids);
 }
