@@ -64,9 +64,14 @@ export async function storeRelease(t: Test, release: Release): Promise<void> {
     const expected = await store(t, release, join(root, name));
     await writeFile(join(root, `${name}.json`), JSON.stringify(expected));
   }
+  await pack(root, release.name);
+}
+
+/** Stores a directory as `NAME.tgz`. */
+export async function pack(root: string, name: string): Promise<void> {
   await zeroFillers(root);
   const anonymous = ['--owner=0', '--group=0', '--numeric-owner', '--sort=name'];
-  await tar(...anonymous, '-czf', join(vectorsDirectory, `${release.name}.tgz`), '-C', root, '.');
+  await tar(...anonymous, '-czf', join(vectorsDirectory, `${name}.tgz`), '-C', root, '.');
 }
 
 /** These files only occupy space, and their content does not compress. */
