@@ -28,8 +28,10 @@ t.test('a backup continues unless it has missed an entry', async (t) => {
     }
   }
   await using node = await Node.start({ ...options, retainAgeMs: 1000 });
-  await using client = await connect(node.address);
-  await until('the expiry', async () => (await client.end()).reclaimed !== undefined);
+  await until('the expiry', async () => {
+    const { firstOffset, dataEnd } = await node.status();
+    return firstOffset >= dataEnd;
+  });
   const shell = new Shell([node.address]);
   const { stdout, status } = await resultOf(shell.start(['backup', complete, '--json']));
   t.equal(status, 0);

@@ -78,10 +78,7 @@ t.test('append warns about file names, CRLF and byte order marks', async (t) => 
     entries: ['\ufeffa\r', 'b\r'],
     stderr: /^warning: .*--frame text.*\n$/,
   });
-  t.same(await appended('--frame', 'text', file), {
-    entries: ['a', 'b'],
-    stderr: 'warning: file names as arguments are deprecated; use --file\n',
-  });
+  t.match(await appended('--frame', 'text', file), { stderr: /^error: .*use --file\n$/ });
 });
 
 t.test('client commands ignore an empty variable and report a misspelled one', async (t) => {
