@@ -8,6 +8,7 @@ import type { Clock } from './clock.js';
 import { LiveFiles } from './live-files.js';
 import type { Logger } from './logger.js';
 import { isTlsPath, tlsPathsIn } from './tls-values.js';
+import { textOf } from './text.js';
 
 /** Each value is the path of a PEM file, which is read again when it changes, or PEM as text or bytes. */
 export interface TlsPaths {
@@ -62,14 +63,14 @@ function readGiven(paths: TlsPaths): Certificates {
 function contentOf(name: string, value: string | Uint8Array): Buffer {
   const option = `tls.${name} (--tls-${name})`;
   if (!isTlsPath(value)) {
-    const content = Buffer.from(value);
-    if (/-----BEGIN [A-Z0-9 ]+-----\s*\n/.test(content.toString())) return content;
+    const text = textOf(Buffer.from(value));
+    if (/-----BEGIN [A-Z0-9 ]+-----\s*\n/.test(text)) return Buffer.from(text);
     throw invalid(
       `${option} is neither an existing file nor PEM text; check the path, or pass the text with its BEGIN line and real line breaks, not in base64`,
     );
   }
   try {
-    return readFileSync(value);
+    return Buffer.from(textOf(readFileSync(value)));
   } catch (error) {
     throw invalid(`cannot read ${option}: ${messageOf(error)}`);
   }

@@ -1,6 +1,7 @@
 /** YAML and JSON files written by hand: decoding, and diagnoses that the YAML parser does not give. */
 import type { Document } from 'yaml';
-import { LineCounter, parseDocument } from 'yaml';
+import { LineCounter, parseDocument, visit, YAMLParseError } from 'yaml';
+import { encodingAdvice, textOf } from '../text.js';
 
 /** Mistakes that are invisible, or that the YAML parser reports as something else. */
 const pitfalls: readonly (readonly [line: RegExp, advice: string])[] = [
@@ -22,17 +23,19 @@ export interface YamlFile {
 
 /** Syntax errors are left in `document.errors`, without source excerpts, which could contain secrets. */
 export function parseYamlFile(bytes: Buffer, options: { readonly uniqueKeys: boolean }): YamlFile {
-  const text = new TextDecoder(encodingOf(bytes)).decode(bytes).replace(/\r\n?/g, '\n');
+  const text = textOf(bytes).replace(/\r\n?/g, '\n');
   const lineCounter = new LineCounter();
   const document = parseDocument(text, { ...options, lineCounter, prettyErrors: false });
+  // A comment may have any encoding, but a path or a name would silently become another one.
+  visit(document, {
+    Scalar(_key, { source, range }) {
+      if (source?.includes('\ufffd') !== true) return;
+      const [start = 0, end = 0] = range ?? [];
+      const message = `the file has another encoding, such as Latin-1 or Windows-1252; ${encodingAdvice}`;
+      document.errors.push(new YAMLParseError([start, end], 'UNEXPECTED_TOKEN', message));
+    },
+  });
   return { document, lineAt: (offset) => lineCounter.linePos(offset).line, hint: hintFor(text) };
-}
-
-/** Output redirection in Windows PowerShell writes UTF-16 with a byte order mark. */
-function encodingOf(bytes: Buffer): string {
-  const mark = bytes.toString('hex', 0, 2);
-  if (mark === 'fffe') return 'utf-16le';
-  return mark === 'feff' ? 'utf-16be' : 'utf-8';
 }
 
 function hintFor(text: string): string {

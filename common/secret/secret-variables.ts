@@ -3,6 +3,7 @@ import { closeSync, openSync, readSync } from 'node:fs';
 import { LogLogError } from '../../proto/errors.js';
 import { parsePath } from '../paths.js';
 import { systemCodeOf } from '../system-codes.js';
+import { textOf } from '../text.js';
 import { parseSecrets } from './secret.js';
 
 export const secretVariables = ['LOGLOG_SECRET', 'LOGLOG_SECRET_FILE'] as const;
@@ -33,9 +34,7 @@ function readSecretFile(path: string): string {
   let file: number | undefined;
   try {
     file = openSync(parsePath(path), 'r');
-    const bytes = buffer.subarray(0, readSync(file, buffer));
-    // Windows PowerShell redirects output as UTF-16.
-    return bytes.toString(bytes[0] === 0xff && bytes[1] === 0xfe ? 'utf16le' : 'utf8');
+    return textOf(buffer.subarray(0, readSync(file, buffer)));
   } catch (error) {
     // The system's message has the path, which may be the secret itself.
     const mayBeSecret = /[\da-f]{32}/i.test(path);

@@ -9,6 +9,7 @@ import { jwtVerify } from 'jose/jwt/verify';
 import type { Clock } from '../../common/clock.js';
 import { LiveFiles } from '../../common/live-files.js';
 import type { Logger } from '../../common/logger.js';
+import { textOf } from '../../common/text.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { ClientRules, JwtRules } from './client-rules.js';
 import { isLogPrefix, isRight } from './client-rules.js';
@@ -140,7 +141,7 @@ async function verifyWithAnyKey(
 
 function readKeys(path: string): JWTVerifyGetKey {
   try {
-    return createLocalJWKSet(JSON.parse(readFileSync(path, 'utf8')) as JSONWebKeySet);
+    return createLocalJWKSet(JSON.parse(textOf(readFileSync(path))) as JSONWebKeySet);
   } catch (error) {
     throw new LogLogError('CONFIG_INVALID', `jwt.keys is not a valid JWKS: ${String(error)}`, {
       cause: error,

@@ -3,7 +3,7 @@ import { parseValue } from '../../cli/commands/records/key-input.js';
 
 const parse = (input: string | Buffer) => parseValue(Buffer.from(input), 'json');
 
-t.test('a number that changes causes a warning', async (t) => {
+t.test('a number that changes is rejected', async (t) => {
   for (const text of [
     '1234567890123456789',
     '-9007199254740993',
@@ -11,7 +11,7 @@ t.test('a number that changes causes a warning', async (t) => {
     '1e-999',
     '0.12345678901234567890123',
   ])
-    t.match(parse(`{"a\\\\":\n [${text}]}`).warning, /line 2, column 3 .*--text/, text);
+    t.throws(() => parse(`{"a\\\\":\n [${text}]}`), /line 2, column 3 .*--text/, text);
   for (const text of [
     '9007199254740992',
     '1.10',
@@ -20,7 +20,7 @@ t.test('a number that changes causes a warning', async (t) => {
     '0.0000001',
     '"\\"1234567890123456789"',
   ])
-    t.equal(parse(text).warning, undefined, text);
+    t.equal(parse(text), JSON.parse(text), text);
 });
 
 t.test('a syntax error has a position, and does not show the value', async (t) => {
@@ -35,12 +35,15 @@ t.test('a syntax error has a position, and does not show the value', async (t) =
     });
 });
 
-t.test('another encoding is named', async (t) => {
-  for (const text of ['\ufeff{}', '{}']) {
-    t.throws(() => parse(Buffer.from(text, 'utf16le')), /UTF-16; convert/);
-    t.throws(() => parse(Buffer.from(text, 'utf16le').swap16()), /UTF-16; convert/);
+t.test('a byte order mark is honored, and another encoding is named', async (t) => {
+  const text = '["é"]\r\n';
+  const wide = Buffer.from(`\ufeff${text}`, 'utf16le');
+  for (const bytes of [Buffer.from(`\ufeff${text}`), wide, Buffer.from(wide).swap16()]) {
+    t.same(parse(bytes), ['é']);
+    t.equal(parseValue(bytes, 'text'), text);
   }
-  t.throws(() => parse(Buffer.from('"é"', 'latin1')), /not UTF-8; convert/);
-  t.match(parseValue(Buffer.from('hi', 'utf16le'), 'text').warning, /looks like UTF-16/);
-  t.same(parse('\ufeff[1]\r\n').value, [1]);
+  for (const encoding of ['latin1', 'utf16le'] as const)
+    for (const format of ['json', 'text'] as const)
+      t.throws(() => parseValue(Buffer.from(text, encoding), format), /another encoding.*UTF-8/);
+  t.equal(parse('"\ufffd"'), '\ufffd');
 });

@@ -39,7 +39,8 @@ t.test("every imported package is declared, as Yarn's Plug'n'Play requires", asy
   const used = new Set([...imported, ...Object.values(computedImports)]);
   t.strictSame(
     [...used].filter((name) => !(name in declared)),
-    [],
+    ['@exodus/bytes'],
+    'except the one that the build bundles',
   );
 });
 

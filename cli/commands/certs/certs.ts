@@ -4,6 +4,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { mkdir, readFile, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { splitList } from '../../../common/parse/address.js';
+import { textOf } from '../../../common/text.js';
 import { LogLogError } from '../../../proto/errors.js';
 import { checkName } from '../../../server/index.js';
 import type { CertificateAuthority, CertifiedKey } from '../../../common/certificate-authority.js';
@@ -109,8 +110,8 @@ async function openAuthority({ directory }: CertsOptions): Promise<CertificateAu
     return await (
       await loadAuthority()
     ).open({
-      certificate: await readFile(certificate, 'utf8'),
-      key: await readFile(key, 'utf8'),
+      certificate: textOf(await readFile(certificate)),
+      key: textOf(await readFile(key)),
     });
   } catch (error) {
     if (error instanceof LogLogError) throw error;

@@ -70,3 +70,11 @@ t.test('names stay as written and byte limits take units, in UTF-8 and UTF-16', 
   await writeFile(path, '');
   t.throws(() => readAccessFile(path), /the file is empty/);
 });
+
+t.test('a name in Latin-1 is refused, and a comment is not', async (t) => {
+  const path = join(await temporaryDirectory(t), 'access.yml');
+  await writeFile(path, '# Müller\nclients:\n  app: { rights: [read] }\n', 'latin1');
+  t.ok(readAccessFile(path).clients.has('app'));
+  await writeFile(path, 'clients:\n  app: { rights: [read], streams: [müller] }\n', 'latin1');
+  t.throws(() => readAccessFile(path), /line 2: .*Latin-1.*save it as UTF-8/);
+});
