@@ -2,11 +2,12 @@
  * Splits a stream of bytes into entries, and frames entries to join them again. At most one group of
  * entries and one chunk are in memory.
  */
+import { markedEncodingOf } from '../../common/text.js';
 import { assert, LogLogError } from '../../proto/errors.js';
 import { entryBytesMax, entryLengthBytes } from '../../proto/limits.js';
 
 /** `u32` puts the length before each entry: four bytes, little-endian. */
-export const inputFrames = ['line', 'text', 'whole', 'u32'] as const;
+export const inputFrames = ['text', 'line', 'whole', 'u32'] as const;
 export const outputFrames = ['none', 'line', 'u32'] as const;
 export type OutputFrame = (typeof outputFrames)[number];
 
@@ -14,11 +15,14 @@ export type Framing =
   | { readonly type: (typeof inputFrames)[number] }
   | { readonly type: 'split'; readonly bytes: number };
 
-type Chunks = AsyncIterable<Buffer>;
+export interface Chunks extends AsyncIterable<Buffer> {
+  /** Rejects if the input has been cut off. Called before its end completes an entry. */
+  confirmEnd?(): Promise<void>;
+}
 
 const newline = 0x0a;
 const carriageReturn = 0x0d;
-const utf8Mark = Buffer.from('\ufeff');
+const utf8MarkBytes = 3;
 const u32Bytes = 4;
 
 /** A group is appended atomically, so it must not exceed the smallest size to which a client limits its batches. */
@@ -41,7 +45,9 @@ export async function* entriesOf(chunks: Chunks, framing: Framing): AsyncGenerat
 export async function* groupsOf(chunks: Chunks, framing: Framing): AsyncGenerator<Buffer[], void> {
   const splitter = splitterOf(framing);
   for await (const chunk of chunks) yield* grouped(splitter.split(chunk));
-  yield* grouped(splitter.finish());
+  const rest = [...splitter.finish()];
+  if (rest.length > 0) await chunks.confirmEnd?.();
+  yield* grouped(rest);
 }
 
 /** The entries before an error are yielded before it is thrown. */
@@ -118,36 +124,44 @@ function lines(): Splitter {
   };
 }
 
-/** Like `lines`, but strips the CR of CRLF and a leading byte order mark. Rejects UTF-16. */
+/** Like `lines`, but strips the CR of CRLF and a byte order mark. Rejects UTF-16, and a NUL, which text does not have. */
 function textLines(): Splitter {
   const raw = lines();
   let isFirst = true;
+  let hasNul = false;
+  let readBytes = 0;
   function* stripped(found: Iterable<Buffer>): Generator<Buffer, void> {
     for (const line of found) {
-      if (isFirst && hasUtf16Mark(line)) throw new LogLogError('BAD_FRAMING', utf16Advice);
-      const start = isFirst && hasUtf8Mark(line) ? utf8Mark.length : 0;
+      const mark = isFirst ? markedEncodingOf(line) : null;
+      if (mark !== null && mark !== 'utf-8') throw notText('is UTF-16; convert it to UTF-8');
+      if (hasNul && line.includes(0)) throw nulError();
       isFirst = false;
+      const start = mark === null ? 0 : utf8MarkBytes;
       yield line.subarray(start, line.at(-1) === carriageReturn ? -1 : undefined);
     }
   }
-  return { split: (chunk) => stripped(raw.split(chunk)), finish: () => stripped(raw.finish()) };
+  return {
+    split(chunk) {
+      const nul = chunk.indexOf(0);
+      hasNul ||= nul !== -1;
+      // The first length prefix of an export has a NUL, possibly after a byte that looks like a newline.
+      const isExport = nul !== -1 && readBytes + nul < u32Bytes && markedEncodingOf(chunk) === null;
+      if (isExport) throw nulError();
+      readBytes += chunk.length;
+      return stripped(raw.split(chunk));
+    },
+    finish: () => stripped(raw.finish()),
+  };
 }
 
-const utf16Advice = 'the input is UTF-16, which cannot be split into lines; convert it to UTF-8';
-
-/** A warning if an entry of `--frame line` has bytes that are probably not meant as content. */
-export function lineWarning(line: Buffer): string | undefined {
-  if (hasUtf16Mark(line)) return utf16Advice;
-  if (!hasUtf8Mark(line) && line[line.length - 1] !== carriageReturn) return undefined;
-  return 'the input has CRLF line endings or a byte order mark, which become part of the entries; use --frame text to strip them';
+function nulError(): LogLogError {
+  return notText(
+    'has a NUL byte, so it is binary, or UTF-16 without a byte order mark; pass --frame u32 for an export, --frame whole for one file, or --frame line to keep the bytes of each line',
+  );
 }
 
-function hasUtf8Mark(line: Buffer): boolean {
-  return line[0] === utf8Mark[0] && utf8Mark.equals(line.subarray(0, utf8Mark.length));
-}
-
-function hasUtf16Mark(line: Buffer): boolean {
-  return (line[0] === 0xff && line[1] === 0xfe) || (line[0] === 0xfe && line[1] === 0xff);
+function notText(problem: string): LogLogError {
+  return new LogLogError('BAD_FRAMING', `the input ${problem}`);
 }
 
 /** The whole input as one entry. Empty input has none. */

@@ -20,8 +20,11 @@ export class OrderedAppends {
   readonly #environment: ClusterView['environment'];
   readonly #producer: Producer;
   readonly #timeoutMs: number;
+  /** The unsettled appends, oldest first. */
+  readonly #pending = new Set<Scope>();
+  #deadline: Scope | undefined;
 
-  /** `timeoutMs` is the deadline of each append. */
+  /** `timeoutMs` limits the wait for the next acknowledgement, so a slow link that makes progress fails no append. */
   constructor(cluster: ClusterView, timeoutMs: number) {
     this.#environment = cluster.environment;
     this.#producer = new Producer(cluster, intakeLimits({}), () => {});
@@ -34,9 +37,12 @@ export class OrderedAppends {
    */
   async append(entries: readonly Uint8Array[]): Promise<PendingAppend> {
     const submission = new Submission(entries, noConditions);
-    const scope = new Scope(this.#environment.clock, 'write', { timeoutMs: this.#timeoutMs });
+    const scope = new Scope(this.#environment.clock, 'write', {});
+    if (this.#pending.add(scope).size === 1) this.#restartDeadline();
     submission.onSettled = (error) => {
       scope.end();
+      this.#pending.delete(scope);
+      this.#restartDeadline();
       if (error !== undefined) this.#producer.end(error);
     };
     this.#producer.submit(submission, scope);
@@ -45,6 +51,14 @@ export class OrderedAppends {
     await submission.taken.catch(() => {});
     await this.#producer.turn;
     return { durable };
+  }
+
+  #restartDeadline(): void {
+    this.#deadline?.end();
+    const [oldest] = this.#pending;
+    if (oldest === undefined) return;
+    this.#deadline = new Scope(this.#environment.clock, 'write', { timeoutMs: this.#timeoutMs });
+    this.#deadline.onAbort((error) => oldest.abort(error));
   }
 
   /** Appends that are not durable yet fail with CLOSED. */

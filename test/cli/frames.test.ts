@@ -146,3 +146,24 @@ t.test('the entries before an error in the same chunk are yielded', async (t) =>
   t.same((await groups.next()).value, [Buffer.from('good')]);
   await t.rejects(groups.next(), { code: 'ENTRY_TOO_LARGE' });
 });
+
+t.test('text has no NUL and is not UTF-16, wherever its chunks end', async (t) => {
+  const wide = Buffer.from('\ufeff日本\r\n語\r\n', 'utf16le');
+  const cases = [
+    [wide, [], /is UTF-16/],
+    [Buffer.from(wide).swap16(), [], /is UTF-16/],
+    [Buffer.from('a\r\n', 'utf16le'), [], /NUL/],
+    [Buffer.from('one\ntwo\0\nthree\n'), ['one'], /NUL/],
+    [Buffer.from('one\ntwo\0'), ['one'], /NUL/],
+  ] as const;
+  for (const [bytes, stored, message] of cases)
+    for (const sizes of [[], [2], [5]]) {
+      const lines: string[] = [];
+      const split = async () => {
+        for await (const line of entriesOf(inPieces(bytes, sizes), { type: 'text' }))
+          lines.push(String(line));
+      };
+      await t.rejects(split(), { code: 'BAD_FRAMING', message });
+      t.same(lines, stored);
+    }
+});

@@ -70,15 +70,22 @@ t.test('control characters are escaped for people and exact in pipes', async (t)
   t.equal(String((await resultOf(shell.start(tail, terminal))).stdout), `${escaped}\n`);
 });
 
-t.test('append warns about file names, CRLF and byte order marks', async (t) => {
+t.test('append stores lines of text, and exact bytes only on request', async (t) => {
   const file = join(directory, 'orders.txt');
   await writeFile(file, '\ufeffa\r\nb\r\n');
   t.match(await appended(file), { entries: [file], stderr: /^warning: .*--file\n$/ });
-  t.match(await appended('--file', file), {
+  t.same(await appended('--file', file), { entries: ['a', 'b'], stderr: '' });
+  t.same(await appended('--frame', 'line', '--file', file), {
     entries: ['\ufeffa\r', 'b\r'],
-    stderr: /^warning: .*--frame text.*\n$/,
+    stderr: '',
   });
-  t.match(await appended('--frame', 'text', file), { stderr: /^error: .*use --file\n$/ });
+  // The first byte of this export is a newline.
+  const { offset } = await client.append('ten bytes!');
+  await writeFile(file, await shell.output(['cat', '--from', String(offset), '--frame', 'u32']));
+  const { entries, stderr } = await appended('--file', file);
+  t.same(entries, []);
+  t.match(stderr, /^error: BAD_FRAMING .*NUL.*--frame u32/);
+  t.same((await appended('--frame', 'u32', '--file', file)).entries, ['ten bytes!']);
 });
 
 t.test('client commands ignore an empty variable and report a misspelled one', async (t) => {

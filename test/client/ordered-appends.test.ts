@@ -1,10 +1,12 @@
 import t from 'tap';
+import { createClient } from '../../client/client.js';
 import { internal } from '../../client/internal.js';
 import type { PendingAppend } from '../../client/write/ordered-appends.js';
 import { proxyErrorOf } from '../../client/transport/proxy-errors.js';
 import type { LogLogError } from '../../proto/errors.js';
 import { FakeCluster } from './fake-cluster.js';
 import { clientOf, entriesIn, numbered } from './helpers.js';
+import { SlowLink } from './slow-link.js';
 
 /** The producer is open, and the log has the entry `first`. */
 async function opened(timeoutMs = 30_000) {
@@ -80,4 +82,18 @@ t.test('nothing moves to a new session after an append with an unknown outcome',
   t.equal(await resultOf(behind), 'PRODUCER_EXPIRED none');
   await fake.clock.pass(2000);
   t.strictSame(entriesIn(fake), ['first', 'lost']);
+});
+
+t.test('the deadline restarts while earlier appends are acknowledged', async (t) => {
+  const fake = new FakeCluster(1);
+  // 1.5 Mbit/s carries the 8 MiB in 45 s.
+  const transport = new SlowLink(fake.clock, 187).before(fake.transport);
+  const client = createClient({ ...fake.environment, transport, seeds: [fake.node('n1').address] });
+  t.teardown(() => fake.clock.run(client.close()));
+  const appends = client[internal].orderedAppends(30_000);
+  const pending: PendingAppend[] = [];
+  while (pending.length < 256)
+    pending.push(await fake.clock.run(appends.append([Buffer.alloc(2 ** 15)])));
+  await fake.clock.run(Promise.all(pending.map(({ durable }) => durable)));
+  t.equal(entriesIn(fake).length, 256);
 });

@@ -5,6 +5,8 @@ import { entryBytesMax } from '../../../proto/limits.js';
 
 const carriageReturn = '\r';
 
+const notText = 'is not valid JSON: it is not UTF-8 text; convert the input to UTF-8';
+
 /** Yields each line as a batch of one, so that a line with an array stays one message. */
 export async function* messagesOf(
   lines: AsyncIterable<Buffer> | Iterable<Buffer>,
@@ -18,11 +20,7 @@ export async function* messagesOf(
   };
   try {
     for await (const line of lines) {
-      if (line.includes(0) || !isUtf8(line))
-        throw failure(
-          'INVALID_ARGUMENT',
-          'is not valid JSON: it is not UTF-8 text; convert the input to UTF-8',
-        );
+      if (!isUtf8(line)) throw failure('INVALID_ARGUMENT', notText);
       const whole = line.toString();
       // Within valid JSON, a CR is white space. Otherwise it ends a line.
       const isValid = isJson(whole.trim());
@@ -38,8 +36,10 @@ export async function* messagesOf(
       }
     }
   } catch (error) {
-    if (!(error instanceof LogLogError) || error.code !== 'ENTRY_TOO_LARGE') throw error;
-    // The line splitter recommends a flag of `loglog append`.
+    // The line splitter recommends flags of `loglog append`.
+    if (!(error instanceof LogLogError)) throw error;
+    if (error.code === 'BAD_FRAMING') throw failure('INVALID_ARGUMENT', notText);
+    if (error.code !== 'ENTRY_TOO_LARGE') throw error;
     throw failure(
       error.code,
       `exceeds the limit of ${entryBytesMax} bytes; put each message on its own line, ending in LF or CRLF`,
