@@ -7,7 +7,7 @@ import { examples } from './shared/command-options.js';
 import { addDataOption } from './shared/data-option.js';
 import { exitOnSignalsIfFirst } from './shared/first-process.js';
 import { addIdentityOptions } from './shared/identity-options.js';
-import { exitCodeOf, exitCodes, reportError, warn } from './shared/output.js';
+import { exitCodeOf, exitCodes, printLines, reportError, warn } from './shared/output.js';
 import { tuneV8 } from './shared/v8.js';
 import { clientSettings, unknownVariables, unsetBlankVariables } from './shared/variables.js';
 
@@ -71,6 +71,9 @@ Exit status:
   1 failed          4 deadline          7 denied
   2 usage           5 outcome unknown   8 trimmed`;
 
+/** What Commander prints for --help and --version. It would not notice a failed write. */
+const helpTexts: string[] = [];
+
 async function createProgram([name = '']: readonly string[] = []): Promise<Command> {
   const program = new Command('loglog')
     .description('A replicated, strongly ordered, append-only log of bytes.')
@@ -81,7 +84,7 @@ async function createProgram([name = '']: readonly string[] = []): Promise<Comma
     .hook('preAction', (_program, command) => warnOfMisspelledVariables(command))
     .exitOverride()
     // main() reports errors, all in one form.
-    .configureOutput({ outputError: () => undefined })
+    .configureOutput({ outputError: () => undefined, writeOut: (text) => helpTexts.push(text) })
     .addHelpText(
       'after',
       examples('loglog dev', 'loglog append hello', 'loglog tail --follow', 'loglog status'),
@@ -121,10 +124,12 @@ async function warnOfMisspelledVariables(command: Command): Promise<void> {
 async function main(args: readonly string[]): Promise<number> {
   try {
     const program = await createProgram(args);
-    await program.parseAsync(args, { from: 'user' });
+    await program.parseAsync(args, { from: 'user' }).catch((error: unknown) => {
+      if (!(error instanceof CommanderError) || error.exitCode !== 0) throw error;
+      return printLines(helpTexts.join('').trimEnd());
+    });
     return exitCodes.done;
   } catch (error) {
-    if (error instanceof CommanderError && error.exitCode === 0) return exitCodes.done;
     const known = error instanceof CommanderError ? usageError(error) : error;
     reportError(known, args.includes('--json'));
     return exitCodeOf(known);

@@ -1,5 +1,5 @@
 /** `tail --cursor`, the lag of consumers, and pipelines that meet a signal or an outage. */
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createWriteStream } from 'node:fs';
 import { join } from 'node:path';
@@ -10,8 +10,10 @@ import { collect, numbered, textsOf } from '../client/helpers.js';
 import { get, valuesOf } from '../server/observe/metrics.js';
 import { freePorts, until } from '../support/host-process.js';
 import { ProcessCluster } from '../support/process-cluster.js';
+import { loglogProgram } from '../support/program.js';
+import { sized } from '../support/sizes.js';
 import { temporaryDirectory } from '../support/temporary.js';
-import { linesOf, Shell } from './shell.js';
+import { linesOf, resultOf, Shell } from './shell.js';
 
 t.setTimeout(300_000);
 
@@ -76,11 +78,50 @@ t.test('after a signal, append has stored whole lines, and printed each offset',
     append.child.stdin.write(`${numbered(count).join('\n')}\nhalf a li`);
     await once(append.child.stdout, 'data');
     append.child.kill(signal);
+    // The first pipe stays open until the time limit.
+    if (signal === 'SIGTERM') append.child.stdin.end();
     t.equal(await append.ended, signal);
     const stored = await collect(client.read({ from }));
     t.ok(append.stdout === stored.map(({ offset }) => `${offset}\n`).join(''));
     t.ok(textsOf(stored).join() === numbered(Math.max(3, stored.length)).join());
     t.match(append.stderr, `line ${stored.length} of the input is the last`);
+  }
+});
+
+/** Runs `WRITER | loglog append`, signals all of its processes once a line is stored, and returns the entries. */
+async function storedByPipeline(writer: string, signal: NodeJS.Signals): Promise<string[]> {
+  const { end: from } = await client.end();
+  const args = [process.execPath, loglogProgram, addresses.join()];
+  const script = `${writer} | "$0" "$1" append --cluster "$2"`;
+  const pipeline = spawn('sh', ['-c', script, ...args], { detached: true });
+  await once(pipeline.stdout, 'data');
+  process.kill(-Number(pipeline.pid), signal);
+  await once(pipeline, 'close');
+  return textsOf(await collect(client.read({ from })));
+}
+
+t.test('a signal to a whole pipeline stores its last lines, but not half of one', async (t) => {
+  for (let round = 0; round < sized(4, 24); round += 1)
+    t.same(await storedByPipeline(`(printf 'whole\\nhalf a'; exec sleep 60)`, 'SIGINT'), ['whole']);
+  const server = `
+    process.on("SIGTERM", () => setTimeout(() => (console.log("stopped"), process.exit()), 500));
+    setInterval(() => {}, 1000);
+    console.log("started");`;
+  t.same(await storedByPipeline(`"$0" -e '${server}'`, 'SIGTERM'), ['started', 'stopped']);
+});
+
+t.test('a command fails if its file takes only a part of the last write', async (t) => {
+  const { offset } = await client.append('x'.repeat(30_000));
+  const file = join(await temporaryDirectory(t), 'output');
+  const target = ['--cluster', addresses.join()];
+  for (const args of [
+    ['cat', '--from', String(offset), ...target],
+    ['tail', '--last', '1', ...target],
+    ['--help'],
+  ]) {
+    const limited = ['-c', 'ulimit -f 1 && exec "$@" > "$0"', file, process.execPath];
+    const { status, stderr } = await resultOf(spawn('sh', [...limited, loglogProgram, ...args]));
+    t.match({ status, stderr }, { status: 1, stderr: /^error: EFBIG/ }, args.join());
   }
 });
 
@@ -92,6 +133,7 @@ t.test('an interrupted append --expect says that it has stored nothing', async (
     append.child.stdin.write(`${'x'.repeat(999)}\n`.repeat(900), resolve),
   );
   append.child.kill('SIGTERM');
+  append.child.stdin.end();
   t.same([await append.ended, (await client.end()).dataEnd], ['SIGTERM', dataEnd]);
   t.match(append.stderr, 'nothing was appended');
 });
@@ -151,6 +193,7 @@ t.test(
     append.child.stdin.write('2\n3\n4');
     await until('the warning', () => follower.stderr);
     append.child.kill('SIGTERM');
+    append.child.stdin.end();
     await cluster.restart('n1');
     t.same([await append.ended, append.stderr], ['SIGTERM', '']);
     await shell.output(['streams', 'append', 'numbers', '5']);
