@@ -1,8 +1,8 @@
 /** `loglog cat`: writes the bytes of a range, exactly as they were appended. */
 import { Command, Option } from 'commander';
-import type { Entry } from '../../index.js';
+import type { Client, Entry } from '../../index.js';
 import { LogLogError } from '../../proto/errors.js';
-import { isRecord, lineOf } from '../../streams/entry-decoder.js';
+import { lineOf } from '../../streams/entry-decoder.js';
 import type { ClusterOptions, NodeOption } from '../shared/command-options.js';
 import {
   clusterOption,
@@ -17,10 +17,10 @@ import {
   withinDeadline,
 } from '../shared/command-options.js';
 import type { RecordsOption } from '../shared/entry-reading.js';
-import { isShown, operationsOf, readEntries, recordsOption } from '../shared/entry-reading.js';
+import { isShown, operationsOf, recordsOption } from '../shared/entry-reading.js';
 import type { OutputFrame } from '../shared/frames.js';
 import { frameEntry, outputFrames } from '../shared/frames.js';
-import { Output, warn } from '../shared/output.js';
+import { Output } from '../shared/output.js';
 
 interface CatCommandOptions extends ClusterOptions, NodeOption, RecordsOption {
   readonly from: number | 'start' | 'end';
@@ -29,11 +29,6 @@ interface CatCommandOptions extends ClusterOptions, NodeOption, RecordsOption {
   readonly frame: OutputFrame;
   readonly verify?: true;
 }
-
-/** Length prefixes mean that the output is meant for `loglog append`. */
-const recordsWarning =
-  'the output includes commands of streams, jobs or state machines, which a log that imports it would apply to its ' +
-  'own data; add --records hide to leave them out, or --records raw to keep them';
 
 export function catCommand(): Command {
   return new Command('cat')
@@ -68,29 +63,30 @@ export function catCommand(): Command {
       'after',
       examples('loglog cat > backup.tar', 'loglog cat --frame u32 --node n2 | sha256sum'),
     )
-    .action((options: CatCommandOptions, command: Command) =>
-      withClient(options, (client) =>
-        withinDeadline(options.timeout, async (signal) => {
-          const output = new Output();
-          const { from, lineage, to, node, verify } = options;
-          if (typeof from === 'number' && to !== undefined && from > to) {
-            throw new LogLogError('CONFIG_INVALID', `--from ${from} must not be after --to ${to}`);
-          }
-          const range = { from, lineage, to, node, verify, signal };
-          let warnsOfRecords =
-            options.frame === 'u32' && command.getOptionValueSource('records') === 'default';
-          for await (const entry of readEntries(client, range, options)) {
-            if (warnsOfRecords && isRecord(entry.data)) {
-              warn(recordsWarning);
-              warnsOfRecords = false;
-            }
-            for (const part of partsOf(entry, options)) await output.write(part);
-            if (output.closed) break;
-          }
-          await output.flush();
-        }),
-      ),
-    );
+    .action((given: CatCommandOptions, command: Command) => {
+      // Length prefixes mean that the output is meant for `loglog append`, and the target would apply the records.
+      const isExport =
+        given.frame === 'u32' && command.getOptionValueSource('records') === 'default';
+      const options: CatCommandOptions = isExport ? { ...given, records: 'hide' } : given;
+      return withClient(options, (client) =>
+        withinDeadline(options.timeout, (signal) => cat(client, options, signal)),
+      );
+    });
+}
+
+async function cat(client: Client, options: CatCommandOptions, signal: AbortSignal): Promise<void> {
+  const { from, lineage, to, node, verify } = options;
+  if (typeof from === 'number' && to !== undefined && from > to)
+    throw new LogLogError('CONFIG_INVALID', `--from ${from} must not be after --to ${to}`);
+  const output = new Output();
+  try {
+    for await (const entry of client.read({ from, lineage, to, node, verify, signal })) {
+      for (const part of partsOf(entry, options)) await output.write(part);
+      if (output.closed) break;
+    }
+  } finally {
+    await output.flush();
+  }
 }
 
 function partsOf(entry: Entry, options: CatCommandOptions): Buffer[] {

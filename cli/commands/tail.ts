@@ -1,6 +1,7 @@
 /** `loglog tail`: prints entries as lines or JSON. */
 import { Command, Option } from 'commander';
 import { untilAborted } from '../../common/call-scope.js';
+import { asLogLogError } from '../../proto/errors.js';
 import { printable } from '../../common/printable.js';
 import type { Client, Entry, ReadOptions } from '../../index.js';
 import { lineOf } from '../../streams/entry-decoder.js';
@@ -20,12 +21,7 @@ import {
   withinDeadline,
 } from '../shared/command-options.js';
 import type { RecordsOption } from '../shared/entry-reading.js';
-import {
-  operationsOf,
-  readEntries,
-  recordsOption,
-  withOutageNotices,
-} from '../shared/entry-reading.js';
+import { operationsOf, recordsOption, withOutageNotices } from '../shared/entry-reading.js';
 import { frameEntry } from '../shared/frames.js';
 import { Output } from '../shared/output.js';
 import { Interruption } from '../shared/interruption.js';
@@ -115,13 +111,19 @@ async function tail(
   const from = (since ?? last) === undefined ? options.from : undefined;
   const records = options.records === 'hide' ? 'hide' : 'raw';
   const range: ReadOptions = { from, since, last, cursor, limit, lineage, follow, node, records };
-  for await (const entry of readEntries(client, { ...range, signal }, options)) {
-    const parts = partsOf(entry, options);
-    if (interrupted === undefined) for (const part of parts) await output.write(part);
-    else await untilAborted(writeThrough(output, parts), interrupted);
-    if (output.ended.aborted) break;
+  try {
+    for await (const entry of client.read({ ...range, signal })) {
+      const parts = partsOf(entry, options);
+      if (interrupted === undefined) for (const part of parts) await output.write(part);
+      else await untilAborted(writeThrough(output, parts), interrupted);
+      if (output.ended.aborted) break;
+    }
+  } catch (error) {
+    // `flush` reports a failed output, and the process ends by the signal that interrupted it.
+    if (asLogLogError(error).code !== 'CANCELLED') throw error;
+  } finally {
+    if (interrupted?.aborted !== true) await output.flush();
   }
-  await output.flush();
 }
 
 /** With a cursor, asking for the next entry marks this one as done, so it must have left the process by then. */

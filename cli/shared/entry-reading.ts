@@ -1,12 +1,8 @@
 /** What `loglog tail` and `loglog cat` share. */
 import { Option } from 'commander';
-import type { UnconfirmedEndOption } from '../../client/read/reader.js';
-import { onUnconfirmedEnd } from '../../client/read/reader.js';
 import type { Client, Entry, ReadOptions } from '../../index.js';
 import type { DecodedOperation } from '../../streams/entry-decoder.js';
 import { decodeEntry, isRecord } from '../../streams/entry-decoder.js';
-import type { ClusterOptions } from './command-options.js';
-import { warn } from './output.js';
 import { checkLog, reportOutages } from './outage-notices.js';
 
 export interface RecordsOption {
@@ -29,23 +25,6 @@ export function operationsOf(
   { records }: RecordsOption,
 ): DecodedOperation[] | undefined {
   return records === 'decode' ? decodeEntry(data) : undefined;
-}
-
-/** Warns if the range ends early for lack of a leader, because the output would look complete. */
-export function readEntries(
-  client: Client,
-  range: ReadOptions,
-  { log }: Pick<ClusterOptions, 'log'>,
-): AsyncIterable<Entry> {
-  const subject = log === undefined ? 'the default log' : `log ${log}`;
-  const options: ReadOptions & UnconfirmedEndOption = {
-    ...range,
-    [onUnconfirmedEnd]: (end) =>
-      warn(
-        `${subject} has no leader, so entries after offset ${end} may be missing; see 'loglog status'`,
-      ),
-  };
-  return client.read(options);
 }
 
 /** Runs `work`, and reports outages meanwhile if the command follows the log. */

@@ -55,7 +55,7 @@ export interface ReadOptions {
    * them. With `follow`, use it to learn that the consumer is up to date.
    */
   readonly onCaughtUp?: ((end: number) => void) | undefined;
-  /** Aborting it ends the iteration. */
+  /** Aborting it ends the iteration: normally with `follow`, and otherwise with CANCELLED. */
   readonly signal?: AbortSignal | undefined;
 }
 

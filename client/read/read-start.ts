@@ -9,9 +9,10 @@ import type { ClusterView } from '../cluster-view.js';
 import { readCursors, saveCursor } from './cursor.js';
 import { HistoryGuard } from './history-guard.js';
 import { LogSearch } from './log-search.js';
-import { checkReadable } from './pages.js';
+import { checkReadable, readPage } from './pages.js';
 import type { ReadOptions } from './read-options.js';
 import { timeOf } from './read-options.js';
+import { checkSavedOffset } from './saved-offset.js';
 import { hasTrimmedEntries } from './trimmed-entries.js';
 
 export interface ReadContext {
@@ -78,13 +79,28 @@ async function firstPosition(
   const firstOffset = await search.start();
   if (from === 'start') return firstOffset;
   checkReadable(from, known);
-  if (from >= firstOffset) return from;
+  if (from >= firstOffset) {
+    if (options.lineage === undefined) await checkFrom(context, from, options.node);
+    return from;
+  }
   const isMissing =
     !coversGap(known.reclaimed, from, firstOffset) &&
     (await hasTrimmedEntries(context.cluster, from, firstOffset, context.signal));
   if (!isMissing) return firstOffset;
   const message = `offset ${from} has been trimmed; the log begins at ${firstOffset}`;
   throw new LogLogError('OFFSET_TRIMMED', message, { firstOffset });
+}
+
+async function checkFrom(context: ReadContext, from: number, node?: string): Promise<void> {
+  const request = { offset: from, limit: 1, waitMs: 0, isLookup: true };
+  const page = await readPage(
+    context.cluster,
+    context.bounds,
+    request,
+    routeTo(node),
+    context.signal,
+  );
+  checkSavedOffset({ ...page, bytes: page.batches }, from);
 }
 
 function searchIn(context: ReadContext, { node }: ReadOptions, known: ReadableEnd): LogSearch {

@@ -119,7 +119,7 @@ export interface StreamReadOptions {
   readonly follow?: boolean | undefined;
   /** Yields one chunk for each append, exactly as it was written. By default, a chunk can contain several appends. */
   readonly perAppend?: boolean | undefined;
-  /** Aborting it ends the loop. Without `follow`, an expired `AbortSignal.timeout` throws DEADLINE. */
+  /** Aborting it ends the loop: normally with `follow`, and otherwise with CANCELLED, or DEADLINE for a timeout. */
   readonly signal?: AbortSignal | undefined;
 }
 

@@ -278,15 +278,15 @@ t.test('without a majority the log can be read, and other commands end in time',
   const timeout = ['--timeout', '2s'];
   const [end, tail, one, cat, append] = await Promise.all([
     shell.run(['end', ...timeout]),
-    lone.lines('tail', ...from),
+    lone.run(['tail', ...from]),
     lone.lines('tail', ...from, '--limit', '1'),
-    lone.output(['cat', ...from]),
+    lone.run(['cat', ...from]),
     shell.run(['append', ...timeout], 'lost?\n'),
   ]);
   t.equal(end.status, 4);
-  t.same(tail, ['still', 'there']);
+  t.same([tail.status, String(tail.stdout)], [3, 'still\nthere\n']);
   t.same(one, ['still']);
-  t.equal(cat.toString(), 'stillthere');
+  t.same([cat.status, String(cat.stdout)], [3, 'stillthere']);
   // 5 if the entry reached a leader, which could not commit it.
   t.ok(append.status === 4 || append.status === 5, append.stderr);
   const { status, stdout } = await shell.run(['status', '--json']);

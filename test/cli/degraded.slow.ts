@@ -24,7 +24,7 @@ t.test('a log that lacks a replica is degraded, except in JSON', async (t) => {
   t.match(await shell.run(['cat', '--log', 'orders']), { status: 0, stderr: /^$/ });
 });
 
-t.test('cat and tail warn if no leader confirms the end', async (t) => {
+t.test('cat and tail fail if no leader confirms the end', async (t) => {
   await cluster.stopNode('n2');
   await cluster.stopNode('n1');
   await cluster.startNode('n1');
@@ -34,7 +34,7 @@ t.test('cat and tail warn if no leader confirms the end', async (t) => {
     restarted.run(['tail', '--timeout', '2m']),
     restarted.run(['status']),
   ]);
-  t.match(named, { status: 0, stderr: /^warning: log orders has no leader, so entries after/ });
-  t.match(unnamed, { status: 0, stderr: /^warning: the default log has no leader/ });
+  for (const result of [named, unnamed])
+    t.match(result, { status: 3, stderr: /^error: NO_LEADER .* entries after offset \d+ may be/ });
   t.match(status, { status: 3, stderr: /start a majority of its voters, or see 'loglog recover/ });
 });

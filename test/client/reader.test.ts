@@ -230,7 +230,7 @@ t.test('leaving the loop closes the stream, even while it waits', async (t) => {
   await fake.clock.run(client.close());
 });
 
-t.test('aborting the signal or closing the client ends the loop without an error', async (t) => {
+t.test('aborting the signal or closing the client ends a follower without an error', async (t) => {
   const { fake, client } = await filled(3);
   const controller = new AbortController();
   const { signal } = controller;
@@ -240,7 +240,7 @@ t.test('aborting the signal or closing the client ends the loop without an error
   await fake.clock.pass(100);
   controller.abort();
   t.strictSame(textsOf(await fake.clock.run(aborted)), numbered(3));
-  t.strictSame(await fake.clock.run(collect(client.read({ signal }))), []);
+  await t.rejects(fake.clock.run(collect(client.read({ signal }))), { code: 'CANCELLED' });
   await fake.clock.run(client.close());
   t.strictSame(textsOf(await fake.clock.run(closed)), numbered(3));
   t.strictSame(await fake.clock.run(waiting), []);
@@ -278,7 +278,7 @@ t.test('committed entries are read from the only node that is left', async (t) =
     const last = await fake.clock.run(collect(lone.read({ follow: true, limit: 10 })));
     t.strictSame(textsOf(last), numbered(10));
     t.ok(fake.clock.monotonicMs() - before < 100, 'what is there is read at once');
-    t.strictSame(textsOf(await fake.clock.run(collect(lone.read()))), numbered(10));
+    await t.rejects(fake.clock.run(collect(lone.read())), { code: 'NO_LEADER', end: fake.log.end });
     // The node may have an empty disk, and the others what is asked for.
     const offset = fake.log.end + 1;
     const beyond = lone.readPage({ offset, limit: 1, timeoutMs: 10_000 });
@@ -290,13 +290,18 @@ t.test('committed entries are read from the only node that is left', async (t) =
   }
 });
 
-t.test('without a leader, a read ends where the node that knows most does', async (t) => {
+t.test('without a leader, a read fails where the node that knows most ends', async (t) => {
   const { fake, client } = await filled(10);
   fake.setLeader(undefined);
   fake.node('n1').endMax = 500;
   fake.node('n3').endMax = 700;
   for (let i = 0; i < 3; i += 1) {
-    t.strictSame(textsOf(await fake.clock.run(collect(client.read()))), numbered(10));
+    const texts: string[] = [];
+    const read = async () => {
+      for await (const { data } of client.read()) texts.push(String(data));
+    };
+    await t.rejects(fake.clock.run(read()), { code: 'NO_LEADER' });
+    t.strictSame(texts, numbered(10));
   }
   await fake.clock.run(client.close());
 });

@@ -266,3 +266,24 @@ t.test(
     t.equal(await streams.inspect('s'), undefined);
   }),
 );
+
+t.test(
+  'a read without follow throws if it is aborted or closed before its end',
+  simulated(async (t, { open }) => {
+    for (const [how, code] of [
+      ['abort', 'CANCELLED'],
+      ['close', 'CLOSED'],
+    ] as const) {
+      const streams = await open();
+      await streams.create(how, text);
+      // Several pages.
+      for (let count = 0; count < 8; count += 1) await streams.append(how, 'x'.repeat(2 ** 19));
+      const controller = new AbortController();
+      const read = async () => {
+        for await (const _ of streams.read(how, { perAppend: true, signal: controller.signal }))
+          await (how === 'abort' ? controller.abort() : streams.close());
+      };
+      t.equal(await codeOf(read()), code);
+    }
+  }),
+);

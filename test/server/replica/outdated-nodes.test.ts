@@ -100,7 +100,9 @@ t.test('two wiped nodes do not delay a read from the third', async (t) => {
   for (let round = 0; round < 6; round += 1) {
     const startMs = clock.monotonicMs();
     survivor.pause(100);
-    t.equal((await clock.run(collect(cluster.client(`reader ${round}`).read()))).length, 1);
+    const entries = cluster.client(`reader ${round}`).read()[Symbol.asyncIterator]();
+    t.equal((await clock.run(entries.next())).done, false);
+    await t.rejects(clock.run(entries.next()), { code: 'NO_LEADER' });
     t.ok(clock.monotonicMs() - startMs < 6000, 'only the wait for a leader, in virtual time');
   }
   await cluster.close();
