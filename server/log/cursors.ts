@@ -1,27 +1,14 @@
 /** Named cursors: how far consumers have read. A `cursor` batch saves or removes one. */
 import { checkEntries, encodeEntries } from '../../proto/entries.js';
-import { assert, LogLogError } from '../../proto/errors.js';
+import { assert } from '../../proto/errors.js';
 import { entryLengthBytes } from '../../proto/limits.js';
-import { isProtected, referenceCursors } from '../../proto/protective-cursors.js';
+import { isProtected } from '../../proto/protective-cursors.js';
 import { asCount, asList, asText } from '../disk/json-file.js';
 
 /** Offsets by name, in the order in which the names came into the log. */
 export type Cursors = ReadonlyMap<string, number>;
 
 export { isProtected, machineCursors, referenceCursors } from '../../proto/protective-cursors.js';
-
-/** Throws CONDITION_FAILED if entries before `offset` are still referenced. */
-export function checkUnreferenced(cursors: Cursors, offset: number): void {
-  for (const [name, position] of cursors) {
-    if (position >= offset || !referenceCursors.test(name)) continue;
-    throw new LogLogError(
-      'CONDITION_FAILED',
-      `cannot remove the entries before offset ${offset}: cursor ${name} still needs the log from offset ` +
-        `${position}; trim to that offset, set --archive-retain-age so that gateways repack the data, or ` +
-        'delete the streams that use it',
-    );
-  }
-}
 
 /** Two entries: the name, and the offset in decimal digits. Without an offset, the cursor is removed. */
 export function cursorBody(name: string, offset: number | undefined): Buffer {

@@ -19,14 +19,15 @@ t.test('trim keeps the only copy of the keys, and its advice deletes the entries
   const { client, keys } = app.loglog;
   await keys.set('session', 'ada');
   for (let count = 0; count < 12; count += 1) await client.append(Buffer.alloc(2 ** 16));
-  const { status, stdout, stderr } = await shell.run(['trim', 'end', ...data]);
-  t.same([status, String(stdout)], [0, 'the log starts at offset 0\n']);
-  t.match(stderr, /^warning: the entries from offset \d+ on were kept/);
-  t.match(stderr, `'loglog reclaim --data ${directory}'`);
+  const { status, stderr } = await shell.run(['trim', 'end', ...data]);
+  t.equal(status, 6);
+  t.match(stderr, /cursor "machine\/loglog\/jobs" .* the highest allowed offset is \d+/);
   t.match((await shell.run(['trim', '99999999', ...data])).stderr, 'OFFSET_BEYOND_END');
 
   await shell.output(['reclaim', ...data]);
-  t.ok((await shell.json('trim', 'end', ...data)).firstOffset > 12 * 2 ** 16);
+  const refused = await shell.run(['trim', 'end', '--json', ...data]);
+  const { end } = JSON.parse(refused.stderr).error;
+  t.ok((await shell.json('trim', String(end), ...data)).firstOffset > 12 * 2 ** 16);
   await app.close();
   for (const store of ['streams', 'jobs']) await rm(join(directory, store), { recursive: true });
   const rebuilt = await application(t, options);

@@ -38,6 +38,7 @@ t.test('paging in either direction shows every entry once, also after a trim', a
   }
   for (const isTrimmed of [false, true]) {
     if (isTrimmed) {
+      await client.cursor('reader').remove();
       await client.trim(Math.floor((await client.end()).end / 2));
       await until('the trim', async () => (await cluster.node('n1').status()).firstOffset > 0);
     }

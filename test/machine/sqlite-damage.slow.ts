@@ -21,6 +21,7 @@ import { findLibrary } from '../../machine/sqlite/sqlite-database.js';
 import { SqliteStore } from '../../machine/sqlite/sqlite-store.js';
 import { below, seededRandom } from '../../testing/seeded-random.js';
 import { temporaryDirectory } from '../support/temporary.js';
+import { trimPastCursors } from '../support/trim-past-cursors.js';
 
 const skip = await findLibrary().then(
   () => false,
@@ -389,7 +390,7 @@ t.test('a machine keeps a damaged database that the log cannot rebuild', { skip 
   const { end } = await client.end();
   for (let firstOffset = 0; firstOffset < end;) {
     await client.append(Buffer.alloc(40_000));
-    ({ firstOffset } = await client.trim((await client.end()).end));
+    ({ firstOffset } = await trimPastCursors(client));
   }
   // The node removes the segments after its reply.
   while ((await node.status()).firstOffset < end) await setTimeout(10);

@@ -74,8 +74,9 @@ export const archiveMutations: readonly Mutation[] = [
     'startAt',
   ]),
   breaks(archived, 'referenced-trimmed', 'trims entries that stored state refers to', [
-    'if (position >= offset || !referenceCursors.test(name))',
+    'if (lowest === undefined || before <= limit)',
     'if (true)',
+    'manualTrim',
   ]),
   breaks(restorable, 'delete-before-trim', 'deletes objects before their trim is archived', [
     'if (uploader.endOffset < this.#unmarked.batchEnd) return;',

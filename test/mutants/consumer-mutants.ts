@@ -32,6 +32,26 @@ export const consumerMutations: readonly Mutation[] = [
     '0 <= saved && saved <= offset',
     'Orderer',
   ]),
+  breaks(consumer, 'unconfirmed-end-accepted', 'ends a read normally without a quorum', [
+    'throw unconfirmedEnd(known.end);',
+    ';',
+    'pagesOf',
+  ]),
+  breaks(consumer, 'abort-looks-complete', 'ends an aborted read normally', [
+    'if (isAborted && this.#mayEndEarly) return { done: true, value: undefined };',
+    'if (isAborted) return { done: true, value: undefined };',
+    'Reader',
+  ]),
+  breaks(consumer, 'lost-offset-accepted', 'continues inside an entry of a restored log', [
+    'if (boundary <= at) return;',
+    'return;',
+    'checkSavedOffset',
+  ]),
+  breaks(consumer, 'trim-passes-consumer', 'trims entries that a consumer has not read', [
+    'before <= limit',
+    'true',
+    'manualTrim',
+  ]),
   breaks(start, 'since-excludes-its-time', 'omits the entries of exactly that time', [
     'batch.header.timeMs < timeMs',
     'batch.header.timeMs <= timeMs',

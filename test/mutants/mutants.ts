@@ -149,6 +149,9 @@ export const areas: readonly Area[] = [
       'client/consumer.test.js',
       'server/replica/age-limit.test.js',
       'client/read-options.test.js',
+      'client/complete-reads.test.js',
+      'client/saved-offsets.test.js',
+      'client/manual-trim.test.js',
     ],
   },
   {

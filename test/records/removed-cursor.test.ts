@@ -9,6 +9,7 @@ import { SimulatedCluster } from '../../testing/simulated-cluster.js';
 import { firstSeed } from '../support/seeds.js';
 import { JobProcess, queue } from './job-cluster.js';
 import { contentOf } from './store-invariants.js';
+import { trimPastCursors } from '../support/trim-past-cursors.js';
 
 const lost = { code: 'UNAVAILABLE', message: /may be the last copy.*move jobs\/ out/ };
 
@@ -42,7 +43,7 @@ async function startWithJob() {
     moved: async () => clock.run(cursor.save(await end())),
     async trimmed() {
       for (let i = 0; i < 5; i += 1) await clock.run(client.append(Buffer.alloc(40_000)));
-      await clock.run(client.trim(await end()));
+      await clock.run(trimPastCursors(client));
       await clock.pass(100);
     },
   };

@@ -11,7 +11,7 @@ import { LocalPart } from '../../archive/local-part.js';
 import { readRun } from '../../archive/verified-run.js';
 import type { EncodedBase } from '../../log/base.js';
 import { encodeBase } from '../../log/base.js';
-import { checkUnreferenced, holdingCursors, isProtected } from '../../log/cursors.js';
+import { holdingCursors, isProtected } from '../../log/cursors.js';
 import type { RemovalRequest } from '../space/removal-checks.js';
 import { assertRemovable } from '../space/removal-checks.js';
 import type { LeaderContext } from './archive-context.js';
@@ -74,7 +74,6 @@ export class ArchiveRemoval {
       await inventory.put(inventory.bucket.names.base(offset), base.parts);
       this.#checkUnchanged(inventory, offset);
       if (!request.isAllowed()) return { firstOffset: store.tip.firstOffset };
-      checkUnreferenced(store.tip.cursors, offset);
       assertRemovable(store, 'trim', offset, request);
       this.#assertArchived(inventory, offset);
       await orderer.trim({ offset, digest: base.digest });

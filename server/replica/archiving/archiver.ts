@@ -3,7 +3,7 @@ import { LogLogError } from '../../../proto/errors.js';
 import type { ArchiveStatus, TrimReply } from '../../../proto/service.js';
 import type { NodeReport } from '../../peers/peer-messages.js';
 import type { RemovalRequest } from '../space/removal-checks.js';
-import { byOperator } from '../space/removal-checks.js';
+import { manualTrim } from '../space/removal-checks.js';
 import type { ArchiveContext } from './archive-context.js';
 import type { ArchivePolicy } from './archive-policy.js';
 import { ArchiveRemoval } from './archive-removal.js';
@@ -115,10 +115,9 @@ export class Archiver {
 
   /** Trims the log, with or without an archive. */
   trim(before: number): Promise<TrimReply> {
-    const { trimmer } = this.#context;
-    if (!this.isEnabled) return trimmer.trim(before);
+    const { store, trimmer } = this.#context;
     trimmer.checkTrim(before);
-    return this.#removal().trim(before, byOperator);
+    return (this.isEnabled ? this.#removal() : trimmer).trim(before, manualTrim(store, before));
   }
 
   evict(before: number, request: RemovalRequest): Promise<void> {

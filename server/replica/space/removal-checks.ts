@@ -1,11 +1,11 @@
 /**
  * What must hold when the leader orders a trim or an eviction. The policies decide and the assertions check, each from
  * the log itself, so one defect does not delete data. They apply only to new orders: a log may contain trims that an
- * operator has requested or an earlier release has ordered.
+ * earlier release has ordered.
  */
-import { assert } from '../../../proto/errors.js';
+import { assert, LogLogError } from '../../../proto/errors.js';
 import { coversGap } from '../../../proto/space.js';
-import { machineCursors, referenceCursors } from '../../log/cursors.js';
+import { holdingCursors, machineCursors, referenceCursors } from '../../log/cursors.js';
 import type { Store } from '../store.js';
 
 /** Who wants entries removed. */
@@ -15,7 +15,36 @@ export interface RemovalRequest {
   readonly isAllowed: () => boolean;
 }
 
-export const byOperator: RemovalRequest = { by: 'operator', isAllowed: () => true };
+/** Throws CONDITION_FAILED, now or when the batch is ordered, if the trim would pass a cursor that has something to read. */
+export function manualTrim(store: Pick<Store, 'tip'>, before: number): RemovalRequest {
+  const isAllowed = (): true => {
+    const { tip } = store;
+    const [lowest] = holdingCursors(tip).toSorted(([, one], [, other]) => one - other);
+    const limit = Math.max(lowest?.[1] ?? Infinity, tip.firstOffset);
+    if (lowest === undefined || before <= limit) return true;
+    const message =
+      `cannot trim before offset ${before}, because ${needOf(lowest[0])}; the highest allowed offset is ${limit}; ` +
+      remedyFor(lowest[0]);
+    throw new LogLogError('CONDITION_FAILED', message, { end: limit });
+  };
+  isAllowed();
+  return { by: 'operator', isAllowed };
+}
+
+function needOf(name: string): string {
+  const cursor = `cursor ${JSON.stringify(name)}`;
+  if (referenceCursors.test(name)) return `${cursor} marks data of tiered streams`;
+  return machineCursors.test(name)
+    ? `${cursor} marks the log's only copy of a machine's state`
+    : `${cursor} has not read all earlier entries`;
+}
+
+function remedyFor(name: string): string {
+  if (referenceCursors.test(name))
+    return 'to move it, set --archive-retain-age so that gateways repack the data, or delete the streams that use it';
+  const removal = `to give that data up, first call cursor(${JSON.stringify(name)}).remove() on the client of this log`;
+  return machineCursors.test(name) ? `the machine's next snapshot raises it; ${removal}` : removal;
+}
 
 /** Call in the same step in which the removal of everything before `offset` is ordered. */
 export function assertRemovable(
@@ -32,9 +61,8 @@ export function assertRemovable(
   const passed = [...tip.cursors].flatMap(([name, position]) => (position < offset ? [name] : []));
   const passes = (kind: RegExp): boolean => passed.some((name) => kind.test(name));
   assert(how === 'evict' || !passes(referenceCursors), 'no trim removes referenced entries');
-  if (by === 'operator') return;
-  assert(!passes(machineCursors), "only an operator removes a machine's latest snapshot");
-  if (by === 'retention') return;
+  assert(!passes(machineCursors), "no removal passes a machine's latest snapshot");
+  if (by !== 'reclaiming') return;
 
   assert(how === 'evict' || passed.length === 0, 'reclaiming trims past no cursor');
   assert(how === 'evict' || tip.archive === null, 'reclaiming deletes nothing from an archive');

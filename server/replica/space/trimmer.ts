@@ -18,14 +18,13 @@ import {
   stateAt,
 } from '../../log/base.js';
 import { isLoss } from '../../log/corruption.js';
-import { checkUnreferenced } from '../../log/cursors.js';
 import type { Place } from '../../log/scan.js';
 import type { Trim } from '../../log/trim.js';
 import type { BaseTransfer } from '../base-transfer.js';
 import type { Orderer } from '../write/orderer.js';
 import type { Store } from '../store.js';
 import type { RemovalRequest } from './removal-checks.js';
-import { assertRemovable, byOperator } from './removal-checks.js';
+import { assertRemovable } from './removal-checks.js';
 import type { TrimGrace } from './trim-grace.js';
 import type { LogState } from '../../log/log-state.js';
 
@@ -81,7 +80,7 @@ export class Trimmer {
    * Gives up the segments that end at or before `before`. Resolves when that is committed. Throws NOT_LEADER,
    * NO_LEADER, OFFSET_INVALID, OFFSET_BEYOND_END, and DATA_CORRUPT for what cannot be repaired now.
    */
-  async trim(before: number, request: RemovalRequest = byOperator): Promise<TrimReply> {
+  async trim(before: number, request: RemovalRequest): Promise<TrimReply> {
     const { store, orderer } = this.#parts;
     this.checkTrim(before);
     const offset = store.log.segments.findLast((base) => base <= before) ?? 0;
@@ -91,7 +90,6 @@ export class Trimmer {
     }
     // Another trim may have been ordered meanwhile.
     if (base !== undefined && offset > this.firstOffset && request.isAllowed()) {
-      checkUnreferenced(store.tip.cursors, offset);
       assertRemovable(store, 'trim', offset, request);
       await orderer.trim({ offset, digest: base.digest });
     }

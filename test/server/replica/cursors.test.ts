@@ -2,6 +2,7 @@
 import t from 'tap';
 import { cursorsMax } from '../../../proto/limits.js';
 import { SimulatedCluster } from '../../../testing/simulated-cluster.js';
+import { trimPastCursors } from '../../support/trim-past-cursors.js';
 
 t.test('a cursor survives leaders, restarts and trims until it is removed', async (t) => {
   const cluster = await SimulatedCluster.start();
@@ -12,8 +13,8 @@ t.test('a cursor survives leaders, restarts and trims until it is removed', asyn
   await clock.run(client.cursor('payments').save(end));
   await clock.run(client.cursor('billing').save(7));
   await clock.run(client.cursor('billing').save(8));
-  const { firstOffset } = await clock.run(client.trim(end));
-  t.ok(firstOffset > 8, 'cursors do not keep what is trimmed by hand');
+  const { firstOffset } = await clock.run(trimPastCursors(client));
+  t.ok(firstOffset > 8);
   await cluster.until('every node to trim its log', async () => {
     const statuses = await Promise.all(cluster.nodes.map((node) => node.status()));
     return statuses.every((status) => status.firstOffset === firstOffset);

@@ -8,6 +8,7 @@ import { Store } from '../../../server/replica/store.js';
 import { Trimmer } from '../../../server/replica/space/trimmer.js';
 import { encodeBase, stateAt } from '../../../server/log/base.js';
 import { cursorBody } from '../../../server/log/cursors.js';
+import { manualTrim } from '../../../server/replica/space/removal-checks.js';
 import type { RemovalRequest } from '../../../server/replica/space/removal-checks.js';
 import { spaceBody } from '../../../server/log/space-state.js';
 import type { Trim } from '../../../server/log/trim.js';
@@ -59,7 +60,7 @@ async function started() {
     return batchEnd(batch.header);
   };
   const receive = (trim: Trim) => append('trim', trimBody(trim));
-  await clock.run(trimmer.trim(store.endOffset));
+  await clock.run(trimmer.trim(store.endOffset, manualTrim(store, store.endOffset)));
   const [trim] = ordered;
   if (trim === undefined) throw new Error('a trim is ordered');
   return { clock, store, trimmer, trim, ordered, append, receive, settle, failures };
@@ -105,9 +106,8 @@ t.test('a defective policy cannot order a trim that loses data', async (t) => {
   await fails('reclaiming', /past no cursor/);
   append('cursor', cursorBody('machine/orders', 0));
   await fails('retention', /latest snapshot/);
+  await fails('operator', /latest snapshot/);
   t.same(ordered, [trim]);
-  await order('operator');
-  t.same(ordered, [trim, trim]);
 });
 
 t.test('a committed trim past a machine is executed regardless of its origin', async (t) => {
@@ -136,7 +136,7 @@ t.test('a trim does not take back a log that began later meanwhile', async (t) =
   const { disk, directory, format } = store.files;
   const state = await stateAt(disk, directory, format, store.genesis, trim.offset);
   const later = { ...(await encodeBase(state)), state };
-  await clock.run(trimmer.trim(trim.offset - 1));
+  await clock.run(trimmer.trim(trim.offset - 1, manualTrim(store, trim.offset - 1)));
   const earlier = ordered.at(-1);
   if (earlier === undefined) throw new Error('a trim is ordered');
   t.ok(earlier.offset < later.offset);

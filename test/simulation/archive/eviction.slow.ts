@@ -245,7 +245,7 @@ t.test('referenced entries cannot be trimmed, with or without an archive', async
     await site.append(20);
     await t.rejects(site.run(site.client.trim(100_000)), {
       code: 'CONDITION_FAILED',
-      message: /cursor archive\/streams/,
+      message: /cursor "archive\/streams"/,
     });
     t.strictSame(await site.read(), site.offsets);
   }

@@ -10,6 +10,7 @@ import { Provenance } from '../../../machine/provenance.js';
 import { Snapshots } from '../../../machine/snapshots/snapshots.js';
 import type { LogLogError } from '../../../proto/errors.js';
 import { SimulatedCluster } from '../../../testing/simulated-cluster.js';
+import { trimPastCursors } from '../../support/trim-past-cursors.js';
 
 const segmentBytes = 64 * 1024;
 
@@ -82,14 +83,13 @@ t.test('a cursor that was saved late does not lose the state', async (t) => {
 });
 
 t.test(
-  'after a manual trim, new replicas cannot open until a running one has written a snapshot',
+  'after a trim past the cursor, new replicas cannot open until a running one has written a snapshot',
   async (t) => {
     const { cluster, open, clock } = await started();
     const first = await open('first', { ...options, snapshotBytes: 2 ** 40 });
     await clock.run(submit(first, 500));
     const client = cluster.client();
-    const { end } = await clock.run(client.end());
-    await clock.run(client.trim(end));
+    await clock.run(trimPastCursors(client));
     await clock.pass(1000); // until every node has removed it
     await t.rejects(open('second'), { code: 'OFFSET_TRIMMED' });
     await clock.pass(10_000);

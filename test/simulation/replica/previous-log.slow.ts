@@ -11,6 +11,7 @@ import { clusterName, directory, SimulatedCluster } from '../../../testing/simul
 import { atEveryCrash } from '../../server/disk/crash-points.js';
 import { backUp } from '../../support/back-up.js';
 import { add } from '../../machine/machine-fixture.js';
+import { trimPastCursors } from '../../support/trim-past-cursors.js';
 
 /** It keeps a large command, so that a snapshot spans segments. */
 const options = {
@@ -162,7 +163,7 @@ t.test('a backup and a node whose snapshot was trimmed are reported', async (t) 
   const client = cluster.client();
   const machine = await clock.run(Machine.open(client, { ...options, snapshotBytes: Infinity }));
   for (let i = 0; i < 5; i += 1) await clock.run(machine.submit('1'.padEnd(40_000)));
-  await clock.run(machine.close().then(() => client.trim(machine.applied)));
+  await clock.run(machine.close().then(() => trimPastCursors(client)));
   await clock.pass(1000);
   const missing = { missingMachines: ['counter'], isPartial: false };
   const backup = new MemoryDisk();
