@@ -1,4 +1,6 @@
-/** Finds the values that `JSON.stringify` loses without an error. Streams reject them, and keys warn of them. */
+/** Finds the values that `JSON.stringify` loses without an error. Streams, keys and stores reject them. */
+import { LogLogError } from '../proto/errors.js';
+import { printable } from './printable.js';
 
 export function kindOf(value: unknown): string {
   return Object.prototype.toString.call(value).slice('[object '.length, -1);
@@ -23,13 +25,25 @@ export function hasJsonKind(value: unknown): boolean {
 /** Deeper values are not examined. */
 const depthMax = 100;
 
-export interface LostValue {
+/**
+ * Throws INVALID_ARGUMENT if JSON would lose a part of the value. The message shows no data, which may be secret. Call it
+ * after `JSON.stringify`, which rejects cycles.
+ */
+export function checkLossless(value: unknown): void {
+  const lost = lostValueIn(value);
+  if (lost === undefined) return;
+  const steps = lost.path.map((step) => (typeof step === 'number' ? `[${step}]` : `.${step}`));
+  const message = `value${printable(steps.join(''))} has the type ${lost.kind}, which JSON cannot store; convert it to a JSON value, such as an array`;
+  throw new LogLogError('INVALID_ARGUMENT', message);
+}
+
+interface LostValue {
   readonly path: (string | number)[];
   readonly kind: string;
 }
 
 /** Returns the first lost value. A replacer would make `JSON.stringify` several times slower. A `toJSON` method is trusted. */
-export function lostValueIn(value: unknown, depth = 0): LostValue | undefined {
+function lostValueIn(value: unknown, depth = 0): LostValue | undefined {
   if (typeof value === 'function' || typeof value === 'symbol')
     return { path: [], kind: kindOf(value) };
   if (typeof value !== 'object' || value === null || depth > depthMax) return undefined;

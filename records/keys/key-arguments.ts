@@ -3,6 +3,7 @@ import { types } from 'node:util';
 import type { OptionTypes } from '../../common/option-types.js';
 import { checkOptions, optionTypes } from '../../common/option-types.js';
 import type { Value } from '../../machine/store/store-values.js';
+import { checkLossless } from '../../common/json-kinds.js';
 import { LogLogError } from '../../proto/errors.js';
 import { msMax, nameBytesMax, valueBytesMax } from '../core/limits.js';
 import type { EncodedValue } from './operations.js';
@@ -87,6 +88,13 @@ export function checkKey(key: unknown, what = 'a key', bytesMin = 1): void {
 }
 
 export function encodeValue(value: unknown): EncodedValue {
+  const encoded = encodeByJsonRules(value);
+  if (encoded.json !== undefined) checkLossless(value);
+  return encoded;
+}
+
+/** Like `encodeValue`, but a nested Set or Map becomes `{}`, and a function is dropped. */
+export function encodeByJsonRules(value: unknown): EncodedValue {
   if (types.isUint8Array(value)) {
     checkSize(value.length);
     return { base64: Buffer.from(value.buffer, value.byteOffset, value.length).toString('base64') };

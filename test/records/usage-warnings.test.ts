@@ -26,15 +26,12 @@ simulated('a lock that is lost during an outage is reported', async (t, jobs) =>
   t.same(warnings(/was lost/), [{ lock: 'cut off', fence }]);
 });
 
-simulated(
-  'limiters that share counters without an explicit prefix are reported',
-  async (t, jobs) => {
-    const { logger, warnings } = recordedWarnings();
-    const records = openRecords(jobs.admin, logger, owner);
-    for (const windowMs of [1000, 2000, 2000, 2000])
-      (await createRateLimitStore(records)).init({ windowMs });
-    for (const prefix of ['login/', 'rate-limit/'])
-      (await createRateLimitStore(records, { prefix })).init({ windowMs: 1000 });
-    t.same(warnings(/share their counters/), [{ windowMs: 2000 }]);
-  },
-);
+simulated('limiters share counters only with an explicit prefix', async (t, jobs) => {
+  const records = jobs.outside();
+  const limit = async (windowMs: number, options = {}) =>
+    (await createRateLimitStore(records, options)).init({ windowMs });
+  await limit(1000);
+  await limit(2000);
+  await t.rejects(limit(2000), { code: 'CONFIG_INVALID', message: /pass a prefix/ });
+  for (const prefix of ['login/', 'rate-limit/']) await limit(2000, { prefix });
+});
