@@ -28,7 +28,19 @@ import {
 import { ownedCopy } from '../proto/owned-bytes.js';
 
 /** `begin`, `piece` and `end` make a snapshot. `skip` has an offset and `upgrade` a version, as decimal text. */
-const kinds = ['command', 'begin', 'piece', 'end', 'skip', 'upgrade'] as const;
+const kinds = [
+  'command',
+  'begin',
+  'piece',
+  'end',
+  'skip',
+  'upgrade',
+  'command',
+  'upgrade',
+] as const;
+
+/** The kinds from this index on are checked; see `Sent.isChecked`. */
+const firstChecked = 6;
 
 /** `digest` has the offset of its `compare` entry, a space, and the digest. */
 const advisoryKinds = ['compare', 'digest'] as const;
@@ -41,6 +53,11 @@ export interface Sent {
   readonly session: Buffer;
   readonly number: number;
   readonly data: Buffer;
+  /**
+   * Whether `store.set` rejects a value that JSON would store only in part. That stops the machine, so the commands and
+   * upgrades that releases before 0.13.0 have written keep their effect. Built-in machines store only plain values.
+   */
+  readonly isChecked?: boolean;
 }
 
 /**
@@ -66,10 +83,12 @@ export class CommandCodec {
   /** How its entries begin. */
   readonly #start: Buffer;
   readonly #advisoryStart: Buffer;
+  readonly #isChecked: boolean;
   #lastSession: Buffer = Buffer.alloc(sessionBytes);
 
-  /** Throws INVALID_ARGUMENT for a name that is empty or too long. */
-  constructor(name: string) {
+  /** Throws INVALID_ARGUMENT for a name that is empty or too long. `isChecked` applies to what it encodes. */
+  constructor(name: string, { isChecked = false } = {}) {
+    this.#isChecked = isChecked;
     const bytes = Buffer.from(name);
     if (bytes.length === 0 || bytes.length > machineNameBytesMax) {
       const message = `name of a machine must have 1 to ${machineNameBytesMax} bytes, got ${bytes.length}`;
@@ -84,7 +103,7 @@ export class CommandCodec {
     const entry = machineEntries.allocate(at + fieldsBytes + data.length);
     const isAdvisory = kind === 'compare' || kind === 'digest';
     entry.set(isAdvisory ? this.#advisoryStart : this.#start);
-    entry.writeUInt8(isAdvisory ? advisoryKinds.indexOf(kind) : kinds.indexOf(kind), at);
+    entry.writeUInt8(isAdvisory ? advisoryKinds.indexOf(kind) : this.#indexOf(kind), at);
     entry.set(session, at + 1);
     entry.writeUInt32LE(number, at + 1 + sessionBytes);
     entry.set(data, at + fieldsBytes);
@@ -101,7 +120,12 @@ export class CommandCodec {
       session: this.#sessionAt(entry, at + 1),
       number: entry.readUInt32LE(at + 1 + sessionBytes),
       data: entry.subarray(at + fieldsBytes),
+      isChecked: entry.readUInt8(at) >= firstChecked,
     };
+  }
+
+  #indexOf(kind: (typeof kinds)[number]): number {
+    return this.#isChecked ? kinds.lastIndexOf(kind) : kinds.indexOf(kind);
   }
 
   /** Consecutive entries mostly have the same session, and comparing it is cheaper than creating a view. */

@@ -4,6 +4,7 @@ import type { Command, LogLogError, MachineOptions } from '../../index.js';
 import { Machine } from '../../index.js';
 import { backUp, recover, restore, startAlone } from '../../testing/disaster-recovery.js';
 import { add, counters } from './machine-fixture.js';
+import { trimPastCursors } from '../support/trim-past-cursors.js';
 
 for (const how of ['restore', 'recover']) {
   t.test(`stores drop the commands that ${how} has lost`, async (t) => {
@@ -68,7 +69,9 @@ t.test('an upgrade migrates every replica once, at the same offset', async (t) =
       return add({ ...rest, command: Buffer.from(String(amount)) });
     },
   };
-  const [old, one, two] = [await open('old'), await open('1', inCents), await open('2', inCents)];
+  const old = await open('old');
+  await run(old.submit('0'));
+  const [one, two] = [await open('1', inCents), await open('2', inCents)];
   t.same([await run(old.submit('1')), await run(one.submit('1'))], [1, 2], 'during the rollout');
   await run(Promise.all([one.upgrade(), two.upgrade()]));
   t.equal(await run(two.submit('1')), 300);
@@ -145,7 +148,7 @@ for (const hasLost of [false, true]) {
       const { cluster, clock, run, open } = await counters();
       const [machine, client] = [await open('one', { snapshotBytes: Infinity }), cluster.client()];
       for (let i = 0; i < 5; i += 1) await run(machine.submit('1'.padEnd(40_000)));
-      await run(client.trim(machine.applied));
+      await run(trimPastCursors(client));
       await clock.pass(500);
       if (hasLost) cluster.node('n1').crash();
       if (hasLost) await run(client.append('lost').then(() => machine.barrier()));

@@ -1,0 +1,34 @@
+/** Values of a store that JSON would keep only in part. */
+import t from 'tap';
+import type { Command } from '../../index.js';
+import { CommandCodec, sessionBytes } from '../../machine/command.js';
+import { counters } from './machine-fixture.js';
+
+function storeSet({ store }: Pick<Command, 'store'>): number {
+  store.set('user', { roles: new Set(['admin']) });
+  return 1;
+}
+
+const stopped = { code: 'MACHINE_STOPPED', message: /value\.roles has the type Set/ };
+
+t.test('apply and migrate stop the machine', async (t) => {
+  const { run, open } = await counters();
+  const machine = await open('a', { apply: storeSet });
+  await t.rejects(run(machine.submit('')), stopped);
+  t.equal(machine.store.size, 0);
+  await t.rejects(open('b', { name: 'other', version: 2, migrate: storeSet }), stopped);
+});
+
+for (const [kind, text] of [
+  ['command', ''],
+  ['upgrade', '2'],
+] as const)
+  t.test(`an entry of the kind ${kind} that 0.12.0 has written keeps its effect`, async (t) => {
+    const { cluster, run, open } = await counters();
+    const sent = { kind, session: Buffer.alloc(sessionBytes), number: 1, data: Buffer.from(text) };
+    const entry = new CommandCodec('counter').encode(sent);
+    t.equal(entry['LLm1.counter'.length], kind === 'command' ? 0 : 5);
+    await run(cluster.client().append(entry));
+    const machine = await open('a', { apply: storeSet, migrate: storeSet, version: 2 });
+    t.strictSame(machine.store.get('user'), { roles: {} });
+  });
