@@ -1,5 +1,6 @@
 /** The log follows the live data of streams and machines, and keeps everything else. */
 import t from 'tap';
+import type { Client } from '../../../client/client.js';
 import type { Test } from 'tap';
 import { internal } from '../../../client/internal.js';
 import type { Command, LogLogError } from '../../../index.js';
@@ -44,6 +45,15 @@ for (const size of [1, 3]) {
       t.same(small.logged, []);
     }),
   );
+}
+
+/** While an entry holds the log, the machines write no snapshot unless they are asked to. */
+async function trimWithNewSnapshots(admin: Client, before: number): Promise<void> {
+  await admin.reclaim();
+  const isPassed = ({ offset }: { offset: number }): boolean => offset >= before;
+  while (!(await admin.cursors()).every(isPassed))
+    await new Promise<void>((resolve) => admin.environment.clock.after(1000, resolve));
+  await admin.trim(before);
 }
 
 t.test(
@@ -114,7 +124,7 @@ t.test(
     t.match(space?.heldBy, `own entry at offset ${offset} holds the log`);
     t.ok((space?.reclaimableBytes ?? 0) > 5 * MiB);
     t.equal(small.logged.filter((line) => line.includes('not being reclaimed')).length, 1);
-    await admin.trim(offset + MiB);
+    await trimWithNewSnapshots(admin, offset + MiB);
     await cluster.sleep(60_000);
     t.ok(small.usedBytes() < MiB, 'the remedy works');
     t.equal((await small.space())?.heldBy, undefined);
@@ -258,7 +268,7 @@ t.test(
     t.same(await ownEntries(small, early), ['first']);
     await churn(small.on(), MiB);
     const { end: after } = await admin.end();
-    await admin.trim(offset + 512 * KiB);
+    await trimWithNewSnapshots(admin, offset + 512 * KiB);
     await churn(small.on(), 3 * MiB);
     await small.cluster.sleep(10_000);
     await admin.append('second');
