@@ -13,7 +13,7 @@
  * | rest  | the payload                                                      |
  *
  * A replica stops at an unknown kind of `LLm1`, because it would compute a different state. Advisory entries do not
- * affect the state, so it ignores unknown ones; version 0.1.0 ignores them all.
+ * affect the state, so it ignores unknown ones.
  */
 import { machineEntries } from '../proto/buffer-owners.js';
 import { LogLogError } from '../proto/errors.js';

@@ -61,7 +61,7 @@ function conditionsOf(status: StateFields): Condition[] {
   const conditions: Condition[] = [];
   const add = (type: Condition['type'], name: string, reason: string): void =>
     void conditions.push({ type, name, reason });
-  // A missing leader becomes a fault when an election should have ended. Releases before 0.11.0 report neither field.
+  // A missing leader becomes a fault when an election should have ended.
   const isElecting = impairment !== undefined && fault === undefined;
   const isLeaderless = leader.leader === undefined && !isElecting;
   if (isLeaderless) add('leaderless', 'leader', 'this node has no known leader');

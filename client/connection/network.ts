@@ -29,7 +29,7 @@ export interface Session {
   readonly service: NodeApi;
   readonly isOpen: boolean;
   owner: SessionOwner | undefined;
-  /** The last `statusDigest` that the node has announced. Older nodes and HTTP/2 proxies announce none. */
+  /** The last `statusDigest` that the node has announced. HTTP/2 proxies announce none. */
   readonly statusDigest: number | undefined;
   /** Bytes that were written, and are not known to have arrived. */
   readonly unconfirmedBytes: number;

@@ -71,7 +71,7 @@ export class Cursor {
     await this.#save(options);
   }
 
-  /** Like `save`, with conditions. Leaders before 0.6.0 ignore them. */
+  /** Like `save`, with conditions. */
   [internal](
     offset: number,
     conditions: CursorConditions,

@@ -40,7 +40,7 @@ export class RelayCalls {
     const reply = await this.#carrier.unary(request, signal, token);
     if (this.#isClosed || this.#stream?.isRetired === false) return reply;
     const nowMs = this.#clock.monotonicMs();
-    // The pause limits the cost of a token that changes with every call, and of nodes before 0.11.0, which serve no stream.
+    // The pause limits the cost of a token that changes with every call.
     if (nowMs - this.#openedMs >= (this.#stream?.wasServed ? slowCheckMs : slowAttemptMs)) {
       this.#openedMs = nowMs;
       this.#stream = new RelayStream(this.#carrier, token, this.#clock);

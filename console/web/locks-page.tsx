@@ -29,7 +29,7 @@ export function LocksPage({ parameters }: Pick<Address, 'parameters'>): VNode {
       {Boolean(loading.value?.items.length) && (
         <p class="muted">
           To free a lock, stop its holder; the next waiter gets it when the lease ends. A process is
-          unknown if it has exited, has only just made its request, or runs a release before 0.10.0.
+          unknown if it has exited, or has only just made its request.
         </p>
       )}
     </>

@@ -7,7 +7,7 @@ import { asLogLogError, LogLogError } from '../../proto/errors.js';
 import type { DirectoryLock } from '../../server/disk/disk.js';
 import type { Plan } from './plan.js';
 
-/** How long `open` waits for a holder without a socket, such as an earlier release during a deployment. */
+/** How long `open` waits for a holder without a socket, such as an exclusive one during a deployment. */
 export const lockWaitMsMax = 15_000;
 
 /** A command waits only for an owner that is starting or closing. */
@@ -72,7 +72,7 @@ function explanationOf(error: unknown): string {
     case 'EPERM':
       return 'this user may not use its socket; run all processes as one user, or as one group that can write the directory';
     case 'ENOENT':
-      return "it has no socket, so it is held by 'loglog serve', Node.start, an offline command, open with exclusive, or a release before 0.7.0, or its disk is full; stop that process, connect to its port with the option cluster, or free disk space";
+      return "it has no socket, so it is held by 'loglog serve', Node.start, an offline command or open with exclusive, or its disk is full; stop that process, connect to its port with the option cluster, or free disk space";
     case 'ECONNREFUSED':
       return 'its socket does not answer here, so it is held on another host or virtual machine, or by a program that does not share it; stop that, or connect to its port with the option cluster';
     default:

@@ -1,6 +1,6 @@
 /**
  * Acts on whether the members reach each other's client addresses. Each node probes the members that it has a peer link
- * to, and sends the results with its host report. Older releases send none. Safety does not depend on any of this.
+ * to, and sends the results with its host report. Safety does not depend on any of this.
  *
  * A leader that no node reaches hands over to a voter that some node reaches. If there is none, leadership stays.
  *

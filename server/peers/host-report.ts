@@ -11,7 +11,7 @@ export interface HostReport {
   readonly slowLinks?: boolean;
   /** The last known zones of the members that the node cannot reach. */
   readonly absent: readonly { readonly node: NodeId; readonly zone: string }[];
-  /** Absent if the node does not probe client addresses, as before 0.11.0. */
+  /** Absent if the node does not probe client addresses. */
   readonly probes?: {
     readonly results: readonly AddressResult[];
     /** Whether the node cannot serve without the client address of the leader. */

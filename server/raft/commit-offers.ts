@@ -39,7 +39,7 @@ function mayOffer(core: Core, leader: Leader, peer: Progress): boolean {
     membership.voters.includes(id) &&
     matchOffset < leader.committed.earlierOffset;
   if (leader.peers.some(lags)) return false;
-  return peer.takesOffers && isSettled && isPairQuorum(membership, core.options.id, peer.id);
+  return isSettled && isPairQuorum(membership, core.options.id, peer.id);
 }
 
 /** Commits the part of the offer that this follower could acknowledge. */

@@ -33,10 +33,10 @@ const failuresPerPage = 500;
 export async function groups(
   gateway: Gateway,
   _request: object,
-): Promise<{ groups: readonly Group[]; routes: readonly Route[]; version: number }> {
+): Promise<{ groups: readonly Group[]; routes: readonly Route[] }> {
   await gateway.barrier();
-  const { store, version } = gateway.parts.machine;
-  return { groups: groupsIn(store), routes: routesIn(store), version };
+  const { store } = gateway.parts.machine;
+  return { groups: groupsIn(store), routes: routesIn(store) };
 }
 
 export interface AfterWork extends GroupIdentity {
@@ -47,7 +47,7 @@ export interface AfterWork extends GroupIdentity {
 export interface WorkWait extends AfterWork {
   readonly worker: number;
   readonly takesSuspect: boolean;
-  /** Asks not to wait. Release 0.3.0 ignores it. */
+  /** Asks not to wait. */
   readonly isPoll?: boolean;
 }
 
@@ -146,7 +146,7 @@ export interface LeasedAppends {
   readonly path: string;
   readonly id: number;
   readonly contentType: string;
-  /** Set if the stream has a TTL or an expiry time. Nodes of 0.10.0 and earlier omit it. */
+  /** Set if the stream has a TTL or an expiry time. */
   readonly expires?: true;
   readonly lengths: readonly number[];
 }

@@ -4,7 +4,7 @@ import { checkpointOf } from '../state/checkpoints.js';
 import { consumerPosition, consumersOf } from '../state/consumers.js';
 import { isTiered } from '../state/packing.js';
 import { isPrivate } from '../state/private-streams.js';
-import { checkUnrouted, isNewRoute, routesIn } from '../state/routes.js';
+import { isNewRoute, routesIn } from '../state/routes.js';
 import type { Checkpoint, Route } from '../state/stream-command.js';
 import { issuedOffset } from '../state/stream-page.js';
 import type { StreamRecord } from '../state/stream-record.js';
@@ -25,7 +25,7 @@ export interface ListedStream {
 }
 
 export interface ListedWithUsage extends ListedStream {
-  /** Absent unless it was requested, and if a node of release 0.2.0 has listed the stream. */
+  /** Absent unless it was requested. */
   readonly usage?: {
     readonly bytes: number;
     /** The time of the last write or, if the stream has a TTL, of the last read that renewed it. */
@@ -132,16 +132,6 @@ export async function layout(
   await gateway.barrier();
   if (proposed !== undefined) isNewRoute(gateway.store, proposed);
   return { routes: routesIn(gateway.store), isTiered: isTiered(gateway.store) };
-}
-
-/** The machine version of the log that has the path, or would have it. Gateways from before version 3 lack this operation. */
-export async function version(
-  gateway: Gateway,
-  { path }: Partial<AtPath>,
-): Promise<{ version: number }> {
-  await gateway.barrier();
-  if (path !== undefined) checkUnrouted(gateway.store, path);
-  return { version: gateway.parts.machine.version };
 }
 
 export async function spellings(

@@ -71,7 +71,7 @@ export interface Continued extends AtPath {
 export interface LocateRequest extends AtOffset {
   /** Renews the TTL. */
   readonly isRead: boolean;
-  /** Asks for `rest`, which saves a short read its second round trip. Releases before 0.7.0 ignore it. */
+  /** Asks for `rest`, which saves a short read its second round trip. */
   readonly withRest?: Pick<PageRequest, 'perAppend'>;
 }
 
@@ -129,7 +129,7 @@ export interface LastRange extends CatchUp {
   readonly startOffset: string;
 }
 
-/** One step of the search for the last appends; see `findLast`. Releases before 0.10.0 lack this operation. */
+/** One step of the search for the last appends; see `findLast`. */
 export async function locateLast(
   gateway: Gateway,
   request: LastRequest,
@@ -222,9 +222,9 @@ export interface PageRequest extends Continued, Pick<ResolvedOffset, 'isAtStart'
   readonly bytesMax: number;
   /** `wait` waits a while for data. `last` is linearizable, and does not withhold an incomplete character. */
   readonly mode: 'now' | 'wait' | 'last';
-  /** Asks for `appends`. Release 0.2.0 ignores it. */
+  /** Asks for `appends`. */
   readonly perAppend?: boolean;
-  /** If the page is longer, only its start is returned, and the reader fetches the rest with `slice`. Release 0.3.0 ignores it. */
+  /** If the page is longer, only its start is returned, and the reader fetches the rest with `slice`. */
   readonly firstBytesMax?: number;
 }
 

@@ -29,7 +29,7 @@ export async function waitForWork(
   const leave = wait.join(request, () => woken.resolve());
   stopped.addEventListener('abort', leave);
   try {
-    // This covers the time until the next shared call, and paces the worker if a node of 0.3.0 refuses those.
+    // This covers the time until the next shared call.
     const second = await perform('awaitWork', request, stopped);
     if (!isOver(second)) await woken.promise;
     return second;

@@ -1,8 +1,7 @@
-/** The stored data of an earlier release, and its rolling upgrade: a `Shop` on nodes with an archive. */
+/** The stored data of an earlier release: a `Shop` on nodes with an archive. */
 import { createHash } from 'node:crypto';
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import type { Test } from 'tap';
 import type { Client } from '../../index.js';
@@ -14,7 +13,6 @@ import { ProcessCluster } from '../support/process-cluster.js';
 import { temporaryDirectory } from '../support/temporary.js';
 import type { Release } from './releases.js';
 import { current, loglog } from './releases.js';
-import { lead, switchNode } from './rolling-restart.js';
 import type { Contents } from './shop.js';
 import { emptyContents, patient, Shop } from './shop.js';
 
@@ -174,68 +172,6 @@ export async function opensWhole(t: Test, previous: Release): Promise<[string[],
   const upgraded = await objectsIn(join(root, 'archive'));
   t.hasStrict(upgraded, objects, 'no object was changed or removed');
 
-  t.same(
-    await restored(t, previous, url, ['older']),
-    [written],
-    `${previous.name} restores the result`,
-  );
-  await cluster.start(previous.program);
-  {
-    await using shop = await Shop.open(previous, cluster.addresses, stores);
-    t.same(
-      await shop.read('older'),
-      written,
-      `${previous.name} opens the directory and stores again`,
-    );
-  }
-  await cluster.stop();
   t.same(await restored(t, current, backup, ['older'], '--archive', url), [backedUp], 'backup');
   return [Object.keys(objects), Object.keys(upgraded)];
-}
-
-export async function rollsUnderLoad(t: Test, previous: Release): Promise<void> {
-  const site = await startSite(t, previous, 3, ...streamFlags, '--retain-bytes', '128KiB');
-  const { cluster, root, url } = site;
-  const written = { older: emptyContents(), newer: emptyContents() };
-  await Shop.install(previous, cluster.addresses);
-  {
-    await using older = await Shop.open(previous, cluster.addresses, join(root, 'older'));
-    await using newer = await Shop.open(current, cluster.addresses, join(root, 'newer'));
-    await fill(older, written.older, previous, site);
-    const orders = newer.log('orders');
-    const stop = new AbortController();
-    const load = async (shop: Shop, writer: keyof typeof written): Promise<void> => {
-      while (!stop.signal.aborted) {
-        await shop.write(writer, written[writer]);
-        await sleep(500);
-      }
-    };
-    const roll = async (): Promise<void> => {
-      // The node to restart, which then leads the default log, and the leader of the named log.
-      const steps = [
-        ['n1', current, 'n2'],
-        ['n2', current, 'n1'],
-        ['n3', current, 'n3'],
-        ['n1', previous, 'n2'],
-        ['n2', previous, 'n1'],
-        ['n3', previous, 'n3'],
-      ] as const;
-      for (const [id, release, leader] of steps) {
-        await switchNode(cluster, newer.client, id, release);
-        await lead(cluster, orders, leader);
-        await untilEvicted(orders, (await orders.end(patient)).end);
-        t.pass(`with ${id} on ${release.name}, ${leader} archives and evicts the named log`);
-      }
-    };
-    const tasks = [roll(), load(older, 'older'), load(newer, 'newer')];
-    await Promise.all(tasks.map((task) => task.finally(() => stop.abort())));
-    t.same(await newer.read('older'), written.older);
-    t.same(await older.read('newer'), written.newer);
-    for (const log of await allLogs(newer.client)) await untilArchived(log);
-  }
-  await cluster.stop();
-  for (const release of [previous, current]) {
-    const contents = await restored(t, release, url, ['older', 'newer']);
-    t.same(contents, [written.older, written.newer], `${release.name} restores the archive`);
-  }
 }

@@ -14,6 +14,7 @@ import { all } from '../streams/simulated-streams.js';
 import { loglogProgram } from '../support/program.js';
 import { threadAtFullSize } from '../support/sizes.js';
 import { temporaryDirectory } from '../support/temporary.js';
+import { storedVersionOf } from '../streams/stored-version.js';
 
 const root = await temporaryDirectory(t);
 const warnings: { readonly message: string; readonly remedy?: string }[] = [];
@@ -42,10 +43,6 @@ async function texts(client: Client, options: ReadOptions = {}): Promise<string[
   return (await all(client.read(options))).map(({ data }) => String(data));
 }
 
-async function versionOf({ streams }: LogLog): Promise<number> {
-  return (await streams[internal].service().perform('version', {})).version;
-}
-
 t.test('commands, reads and a restore start no machine', async (t) => {
   const application = await openIn('plain');
   const { client, streams } = application;
@@ -67,7 +64,7 @@ t.test('commands, reads and a restore start no machine', async (t) => {
 
   await using restored = await openIn('restored');
   await restored.streams.create('chat');
-  t.equal(await versionOf(restored), sessionsVersion);
+  t.equal(await storedVersionOf(restored.client), sessionsVersion);
   t.match(await restored.node?.status(), { space: { reclaims: true } });
 });
 
@@ -139,6 +136,6 @@ t.test('tiering as the first use starts the newest version', async (t) => {
   const archive = pathToFileURL(join(root, 'archive')).href;
   await using application = await openIn('tiered', { archive });
   await Streams.enableTiering(application.client);
-  t.equal(await versionOf(application), sessionsVersion);
+  t.equal(await storedVersionOf(application.client), sessionsVersion);
   t.ok((await application.streams[internal].service().perform('layout', {})).isTiered);
 });

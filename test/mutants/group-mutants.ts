@@ -12,7 +12,7 @@ export const groupMutations: readonly Mutation[] = [
     'the store follows live streams',
     'deleted-unscanned',
     'leaves the trims that a group held',
-    ['else await completeScan(perform, own).catch(unlessMissing);', ''],
+    ['await completeScan(perform, own).catch(unlessMissing);', ';', 'deleteGroup'],
   ),
   breaks(fencing, 'stale-settlement', 'lets a worker settle a lease that has passed to another', [
     '|| item.fence !== settlement.fence',

@@ -85,14 +85,9 @@ export const shortcutMutations: readonly Mutation[] = [
     'EndRequests',
   ]),
   breaks(hops, 'no-offers', 'sends only commit notices', [
-    'return peer.takesOffers &&',
+    'return isSettled &&',
     'return false &&',
     'mayOffer',
-  ]),
-  breaks(hops, 'offer-to-old-release', 'sends offers to a follower that ignores them', [
-    'peer.takesOffers = durableOffset !== undefined',
-    'peer.takesOffers = true',
-    'onHeartbeatReply',
   ]),
   breaks(hops, 'offer-awaits-heartbeat', 'does not commit an offer at its own sync', [
     'role.leader); commitOffered(core, role);',

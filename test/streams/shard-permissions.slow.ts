@@ -20,6 +20,7 @@ t.test('sharding without a permission on the new logs warns, and its advice work
   await writeFile(access, JSON.stringify({ clients }));
   const node = (await EmbeddedCluster.start(t, 1, { tls, access })).node('n1');
   await using own = await Streams.open(node);
+  await (await own.consume('billing', { prefix: 'late/' }, () => {})).close();
   const shardAs = async (token: string): Promise<string[]> => {
     const warnings: string[] = [];
     const logger = { ...quiet, warn: (_: object, message: string) => void warnings.push(message) };
@@ -28,7 +29,9 @@ t.test('sharding without a permission on the new logs warns, and its advice work
     await streams.shard('late/', { logs: 1 });
     return warnings;
   };
-  t.same(await shardAs('narrow'), ['this client may not upgrade the new shards']);
+  t.same(await shardAs('narrow'), [
+    'this client may not add the consumer groups to the new shards',
+  ]);
   t.same(await shardAs('wide'), []);
   await t.resolves(own.create('late/a', { maxBytes: 2 ** 20 }));
 });

@@ -23,7 +23,7 @@ export function archiveIn({ nodes, leader }: ClusterStatus): ArchiveStatus | und
   return ordered.find(({ archive }) => archive !== undefined)?.archive;
 }
 
-/** Undefined without a leader, in a log without machines, and if the leader predates 0.4.0. */
+/** Undefined without a leader, and in a log without machines. */
 export function spaceIn({ nodes, leader }: ClusterStatus): SpaceStatus | undefined {
   const node = nodes.find(({ id }) => id === leader);
   return node?.reachable ? node.space : undefined;
@@ -56,7 +56,7 @@ export async function checkLeader(
   }
 }
 
-/** A leader of 0.2.0 follows its own option, and any other needs a moment to follow the cluster. */
+/** A leader needs a moment to follow the cluster. */
 function mismatch(
   archive: ArchiveStatus | undefined,
   expected: string | undefined,

@@ -137,7 +137,7 @@ export class DiskQuota {
     this.review();
   }
 
-  /** Call when a report has changed. A peer that reports no limit, such as an older release, has none. */
+  /** Call when a report has changed. A peer that reports no limit has none. */
   review(): void {
     const { id, reports, membership } = this.#parts;
     const limit = quorumValue(membership(), (voter) => {

@@ -300,7 +300,7 @@ t.test('an invalid hello is rejected with a reason', async (t) => {
     { bytes: encodePeerMessage(heartbeat(1)), reason: /malformed message/ },
     {
       bytes: encodePeerHello({ ...hello, versionMin: 1, versionMax: 2 }),
-      reason: /b supports peer protocol 1 to 2, a speaks \d+ to \d+; stop all nodes/,
+      reason: /^b runs LogLog .+, a runs .+; stop all nodes/,
     },
     {
       bytes: encodePeerHello({ ...hello, clusterId: '€'.repeat(500) }),

@@ -15,7 +15,7 @@ function acknowledge(raft: ObservedRaft, node: string, matchOffset: number): Eff
   return raft.step(from(node, { type: 'appendReply', term: 2, matchOffset }));
 }
 
-/** A leader whose no-op ends at 15, and whose followers take offers. */
+/** A leader whose no-op ends at 15. */
 function leader(matchOffset = 15): ObservedRaft {
   const raft = leadB(marksOf([1]));
   for (const node of ['a', 'c']) {
@@ -60,13 +60,6 @@ t.test('the leader offers what it has synced, in place of the commit notice', as
   t.strictSame(offers([...propose(raft), ...propose(raft)]), []);
   t.strictSame(offers(sync(raft, 25)), ['a 25', 'c 25']);
   t.strictSame(acknowledge(raft, 'a', 25), [{ type: 'commit', offset: 25 }]);
-});
-
-t.test('a follower that returns to an earlier release gets commit notices again', async (t) => {
-  const raft = leader();
-  reply(raft, 'c', 0);
-  t.strictSame(offers(write(raft)), ['a 25']);
-  t.match(sent(acknowledge(raft, 'a', 25), 'heartbeat'), [{ to: 'c', commitOffset: 25 }]);
 });
 
 t.test('nothing is offered before the no-op is committed, or while members change', async (t) => {
@@ -146,11 +139,10 @@ t.test('a read waits for what a follower may have revealed, and for no later off
 
 t.test("a follower's read waits too, even if the offer went to a node that is lost", async (t) => {
   const raft = leader();
-  reply(raft, 'a', 0);
-  t.strictSame(offers(write(raft)), ['c 25']);
+  t.strictSame(offers(write(raft)), ['a 25', 'c 25']);
   come(raft, 'c', { incarnation: 2 });
   const asked = raft.step(from('a', { type: 'readIndexRequest', term: 2, id: 1 }));
-  t.strictSame(sent([...asked, ...reply(raft, 'a', 1)], 'readIndexReply'), []);
+  t.strictSame(sent([...asked, ...reply(raft, 'a', 1, 15)], 'readIndexReply'), []);
   t.match(sent(acknowledge(raft, 'a', 25), 'readIndexReply'), [{ offset: 25 }]);
 });
 

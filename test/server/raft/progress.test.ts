@@ -279,8 +279,9 @@ t.test(
     const raft = leadWith({ messageBytesMax: 10 });
     acknowledge(raft, 'c', 5);
     propose(raft, [10, 10]);
-    raft.step({ type: 'synced', generation: 0, offset: 15 });
-    const effects = acknowledge(raft, 'a', 15);
+    acknowledge(raft, 'a', 15);
+    // The leader syncs last, so it has made no offer.
+    const effects = raft.step({ type: 'synced', generation: 0, offset: 15 });
     t.match(effects, [
       { type: 'commit', offset: 15 },
       { to: 'a', message: { type: 'heartbeat', commitOffset: 15 } },

@@ -251,8 +251,6 @@ export function normalise(node: NodeState, scope: Scope): void {
     for (const peer of role.peers) {
       peer.replyTick = nowTick;
       peer.progressTick = nowTick;
-      // A follower of an earlier release is like one whose offers are all lost.
-      peer.takesOffers = true;
       if (role.reads.running.length === 0) peer.revealedOffset = 0;
       // Only whom the log admits is welcomed until it is heard, and only who is heard may vote.
       const incarnation = findMember(membershipOf(core.log), peer.id)?.incarnation;

@@ -23,7 +23,7 @@ const removals = [
 ];
 
 /** The script that opens an emptied directory before its application does. */
-const firstOpeners = ['none', 'running', 'running', 'finished', 'last release'] as const;
+const firstOpeners = ['none', 'running', 'running', 'finished', 'running'] as const;
 
 type FirstOpener = (typeof firstOpeners)[number];
 
@@ -40,10 +40,9 @@ function scratch(site: Site): Promise<string> {
 async function stopCarelessly(site: Site, nodes: readonly string[]): Promise<Actor[]> {
   const mask = site.parts.dice.below(2 ** 16);
   const actors = nodes.flatMap((node) => site.running(node));
-  // The last release writes into a replacement, and a process that is opening may find half of one.
+  // A process that is opening may find half of a replacement.
   const forgotten = actors.filter(
-    ({ role, state }, index) =>
-      role.release === undefined && state === 'open' && (index === 0 || (mask >> index) % 2 === 0),
+    ({ state }, index) => state === 'open' && (index === 0 || (mask >> index) % 2 === 0),
   );
   await Promise.all(
     actors.filter((actor) => !forgotten.includes(actor)).map((actor) => actor.end('SIGTERM')),
@@ -193,16 +192,13 @@ export function emptyMemberForScript(site: Site): Promise<void> {
 }
 
 async function replaceDisk(site: Site, node: string, script: FirstOpener): Promise<void> {
-  const { dice, nodes, volumes, lastRelease } = site.parts;
+  const { dice, nodes, volumes } = site.parts;
   const [directory, removal] = [volumes.dataOf(node), dice.pick(removals)];
   await site.checkAll();
   const forgotten = await stopCarelessly(site, [node]);
   await shell(removal, directory);
   site.emptied.add(node);
-  const strays =
-    script === 'none'
-      ? []
-      : [site.start(node, 'script', {}, script === 'last release' ? lastRelease : undefined)];
+  const strays = script === 'none' ? [] : [site.start(node, 'script')];
   await site.opened(strays);
   if (script === 'finished') await strays[0]?.end('close');
   const application = site.start(node, 'application');

@@ -29,12 +29,12 @@ const hasShards = seed % 4 === 1;
 /** Two cores cannot serve more. */
 const processesMax = nodes.length + 3;
 
-const { startApplication, startScript, startLastRelease, stopProcess, fillDisk } = processes;
+const { startApplication, startScript, stopProcess, fillDisk } = processes;
 const ordinary = [
   startApplication,
   startApplication,
   startScript,
-  startLastRelease,
+  startApplication,
   stopProcess,
   stopProcess,
   stopProcess,

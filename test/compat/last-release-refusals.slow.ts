@@ -1,0 +1,65 @@
+/** The last release and the current code refuse each other, and name both releases and the remedy. */
+import { spawn } from 'node:child_process';
+import t from 'tap';
+import { connect } from '../../index.js';
+import { packageVersion } from '../../proto/generated.js';
+import { until } from '../support/host-process.js';
+import { ProcessCluster } from '../support/process-cluster.js';
+import { owned } from '../support/processes.js';
+import { temporaryDirectory } from '../support/temporary.js';
+import type { Release } from './releases.js';
+import { buildLastRelease, current, lastVersion, moduleUrl } from './releases.js';
+
+const previous = await buildLastRelease(t);
+
+function run(t: Parameters<typeof owned>[0], ...args: string[]): { output: string } {
+  const child = owned(t, spawn(process.execPath, args));
+  const printed = { output: '' };
+  for (const stream of [child.stdout, child.stderr])
+    stream.on('data', (chunk: Buffer) => (printed.output += chunk.toString()));
+  return printed;
+}
+
+t.test('at the peer handshake, and at the first status of a client', async (t) => {
+  const cluster = await ProcessCluster.plan(t, 3);
+  await cluster.start(previous.program);
+  await t.rejects(connect(cluster.addresses), {
+    code: 'PROTOCOL_VERSION',
+    message: `runs LogLog ${lastVersion}, and this client runs ${packageVersion}; upgrade the nodes first`,
+  });
+  await cluster.process('n1').stop();
+  const args = [...cluster.argumentsOf(cluster.process('n1').plan), '--log-level', 'warn'];
+  const node = run(t, current.program, ...args);
+  const refusal = `runs LogLog ${lastVersion} or earlier, n1 runs ${packageVersion}; stop all nodes`;
+  await until('the refusal', () => node.output.includes(refusal));
+  t.match(node.output, refusal);
+});
+
+for (const [owner, other] of [
+  [previous, current],
+  [current, previous],
+] as const)
+  t.test(`on a data directory whose owner runs ${owner.name}`, async (t) => {
+    const directory = await temporaryDirectory(t);
+    const open = (release: Release) =>
+      run(
+        t,
+        '--input-type=module',
+        '--eval',
+        `const { open } = await import(${JSON.stringify(moduleUrl(release, 'index.js'))});
+        const { keys } = await open({ directory: ${JSON.stringify(directory)} }).catch((error) => {
+          console.log(error.code, error.message);
+          process.exit();
+        });
+        setInterval(async () => console.log('count', (await keys.increment('count')).value), 100);`,
+      );
+    const first = open(owner);
+    await until('the owner', () => first.output.includes('count'));
+    const second = open(other);
+    await until('the refusal', () => second.output.endsWith('\n'));
+    t.match(second.output, /^PROTOCOL_VERSION .*; (stop all processes|restart this process)/);
+    for (const version of [lastVersion, packageVersion]) t.match(second.output, version);
+    const { length } = first.output;
+    await until('a further write of the owner', () => first.output.length > length);
+    t.match(first.output, /^(count \d+\n)+$/);
+  });
