@@ -1,7 +1,7 @@
 /** The secret with `Node.start`, `connect`, `loglog serve` and the commands, on loopback. */
-import { createHash } from 'node:crypto';
+import { createHash, X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
-import { readFile, writeFile } from 'node:fs/promises';
+import { readFile, stat, writeFile } from 'node:fs/promises';
 import { get } from 'node:https';
 import { join } from 'node:path';
 import t from 'tap';
@@ -52,6 +52,27 @@ async function httpsStatus(url: string): Promise<number | string> {
     (error: NodeJS.ErrnoException) => String(error.code),
   );
 }
+
+t.test('files that are exported during a rotation trust only the new secret', async (t) => {
+  const rotated = join(directory, 'rotated');
+  const variables = { LOGLOG_SECRET: `${secret},${other}` };
+  await loglog(variables, 'certs', 'client', 'reader', '--directory', rotated);
+  const trusted = await readFile(join(rotated, 'secret-ca.pem'), 'utf8');
+  t.equal(trusted.match(/BEGIN CERTIFICATE/g)?.length, 1);
+  t.equal(
+    new X509Certificate(trusted).subject,
+    new X509Certificate(await readFile(files.ca)).subject,
+  );
+});
+
+t.test('a new directory for certificates is private, and Git ignores it', async (t) => {
+  const withCa = join(directory, 'with-ca');
+  await loglog({}, 'certs', 'ca', 'prod', '--directory', withCa);
+  for (const each of [certs, withCa]) {
+    t.equal((await stat(each)).mode & 0o777, 0o700);
+    t.equal(await readFile(join(each, '.gitignore'), 'utf8'), '*\n');
+  }
+});
 
 t.test(
   'the secret grants everything, and an exported certificate what the access file says',

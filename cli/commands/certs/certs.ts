@@ -1,8 +1,10 @@
 /** `loglog certs`: a CA, and certificates for the nodes and clients of a cluster. */
 import { Command, Option } from 'commander';
+import { X509Certificate } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
-import { mkdir, readFile, rename, writeFile } from 'node:fs/promises';
+import { readFile, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { createPrivateDirectory } from '../../../common/private-directory.js';
 import { splitList } from '../../../common/parse/address.js';
 import { textOf } from '../../../common/text.js';
 import { LogLogError } from '../../../proto/errors.js';
@@ -44,7 +46,7 @@ export function certsCommand(): Command {
       .action(async (clusterName: string, options: CertsOptions) => {
         checkName('cluster name', clusterName);
         checkNoAuthority(options);
-        await mkdir(options.directory, { recursive: true });
+        await createPrivateDirectory(options.directory);
         const certified = await (await loadAuthority()).create(clusterName, options.days);
         await save(options, authorityName, certified);
       }),
@@ -80,9 +82,10 @@ async function exportClient(secret: string, name: string, options: CertsOptions)
   if (name.toLowerCase() === secretAuthorityName) throw overwriteError(name, caPath);
   const { certificatesOf } = await import('../../../common/secret/secret-certificates.js');
   const { cert: certificate, key, ca } = await certificatesOf(secret, { commonName: name, days });
-  await mkdir(directory, { recursive: true });
+  await createPrivateDirectory(directory);
   await save(options, name, { certificate, key });
-  await replaceFile(caPath, ca, 0o644);
+  // During a rotation, `ca` continues with the CA of the old secret, which the file would then trust permanently.
+  await replaceFile(caPath, new X509Certificate(ca).toString(), 0o644);
   await printLines(caPath);
 }
 
