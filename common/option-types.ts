@@ -61,6 +61,9 @@ export const optionTypes = {
   },
 } as const satisfies Record<string, OptionType>;
 
+/** Their values are never shown, whatever their type. */
+const credentialOptions: ReadonlySet<string> = new Set(['secret', 'token', 'tokens']);
+
 /**
  * Throws if `call` has no such option, an option has a wrong value, or one of `required` is missing.
  * Undefined is no value.
@@ -90,7 +93,8 @@ export function checkOptions<Options extends object>(
       throw new LogLogError(code, `${call} has no option '${name}'; it takes ${names}`);
     }
     if (value === undefined || type.accepts(value)) continue;
-    const message = `option ${name} of ${call} must be ${type.what}, got ${shown(value)}`;
+    const got = credentialOptions.has(name) ? `a value of type ${typeof value}` : shown(value);
+    const message = `option ${name} of ${call} must be ${type.what}, got ${got}`;
     throw new LogLogError(type.code ?? code, message);
   }
 }

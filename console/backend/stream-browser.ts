@@ -57,10 +57,11 @@ export class StreamBrowser {
   async list(prefix: string, after: string | undefined): Promise<StreamPage> {
     const found: ListedRow[] = [];
     const routes = await this.#streams[internal].routes();
-    const range = { prefix, limit: rowsMax + 1, ...(after !== undefined && { after }) };
+    const range = { prefix, ...(after !== undefined && { after }) };
     for await (const stream of this.#streams[internal].listWithUsage(range)) {
       if (this.#isVisible(stream.path))
         found.push({ ...stream, shard: this.#shardOf(routes, stream.path) });
+      if (found.length > rowsMax) break;
     }
     return { streams: found.slice(0, rowsMax), hasMore: found.length > rowsMax };
   }

@@ -8,7 +8,14 @@ import type { YamlFile } from '../../common/parse/yaml-file.js';
 import { parseYamlFile } from '../../common/parse/yaml-file.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { AccessRules, ClientLimits, ClientRules, JwtRules } from './client-rules.js';
-import { defaultLog, everyLog, isLogPrefix, isRight, rights } from './client-rules.js';
+import {
+  defaultLog,
+  everyLog,
+  isLogPattern,
+  isRight,
+  prefixAdvice,
+  rights,
+} from './client-rules.js';
 
 interface FileShape {
   readonly clients?: object;
@@ -97,6 +104,8 @@ function contentOf({ document, lineAt }: YamlFile): unknown {
       if (isConverted && String(clientField?.key) !== 'limits') scalar.value = scalar.source;
     },
   });
+  // The library's warning about a key that is not a string would quote it.
+  document.options.logLevel = 'error';
   return document.toJS();
 }
 
@@ -150,8 +159,8 @@ function clientRules(name: string, shape: ClientShape): ClientRules {
   return {
     name,
     rights: new Set(shape.rights.filter(isRight)),
-    ...(streams !== undefined && { streams: streams.map(String) }),
-    ...(logs !== undefined && { logs: logs.map((prefix) => logPrefix(place, prefix)) }),
+    ...(streams !== undefined && { streams: streams.map((each) => streamPattern(place, each)) }),
+    ...(logs !== undefined && { logs: logs.map((each) => logPattern(place, each)) }),
     limits: Object.fromEntries(
       Object.entries(limits).map(([limit, value]) => [
         limitNames[limit as LimitName],
@@ -161,12 +170,25 @@ function clientRules(name: string, shape: ClientShape): ClientRules {
   };
 }
 
-function logPrefix(place: string, prefix: unknown): string {
-  if (isLogPrefix(prefix)) return prefix;
+function logPattern(place: string, value: unknown): string {
+  if (isLogPattern(value)) return checkedName(`${place}.logs`, value);
   throw invalid(
-    `${place}.logs has ${shown(prefix)}, which no log name starts with; use a prefix without ` +
-      `wildcards, NAME$ for one log, ${defaultLog} for the default log, or '${everyLog}' for all logs`,
+    `${place}.logs has ${shown(value)}, which matches no log; use a name, a prefix that ends in *, ` +
+      `${defaultLog} for the default log, or '${everyLog}' for all logs`,
   );
+}
+
+function streamPattern(place: string, value: unknown): string {
+  if (typeof value === 'string' && value !== '') return checkedName(`${place}.streams`, value);
+  throw invalid(
+    `${place}.streams has ${shown(value)}, which matches no stream; use a path, a prefix that ends in *, or '*' for all streams`,
+  );
+}
+
+function checkedName(place: string, name: string): string {
+  const advice = prefixAdvice(name);
+  if (advice === undefined) return name;
+  throw invalid(`${place} has ${shown(name)}, but ${advice}`);
 }
 
 function invalid(message: string): LogLogError {

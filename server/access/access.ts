@@ -40,9 +40,6 @@ export interface AccessOptions {
 
 const refreshIntervalMs = 1000;
 
-/** JSON web tokens can name any number of clients. */
-const loosePrefixWarningsMax = 256;
-
 const everything = (name: string): ClientRules => ({
   name,
   rights: new Set(rights),
@@ -59,8 +56,6 @@ export class Access {
   readonly #known = new WeakMap<Socket, Pick<Caller, 'authorization'> & { principal: Principal }>();
   /** With streams that are open. */
   readonly #principals = new Set<Principal>();
-  /** The pairs of client and prefix that have caused a warning. */
-  readonly #loosePrefixes = new Set<string>();
   #timer: Timer | undefined;
   #denials = 0;
   #streamDenials = (): number => 0;
@@ -141,7 +136,6 @@ export class Access {
         else this.#principals.delete(principal);
       },
       onDenied: () => this.#countDenial(),
-      onLoosePrefix: (client, prefix, reason) => this.#warnOfPrefix(client, prefix, reason),
       clock,
       logger,
     });
@@ -153,13 +147,6 @@ export class Access {
     const { clock, sharedUsage } = this.#options;
     if (Object.keys(limits).length === 0) return new ClientUsage(clock);
     return new ClientUsage(clock, sharedUsage?.countersOf(`${this.#rules?.version} ${name}`));
-  }
-
-  #warnOfPrefix(client: string, prefix: string, reason: string): void {
-    const key = `${client} ${prefix}`;
-    if (this.#loosePrefixes.has(key) || this.#loosePrefixes.size >= loosePrefixWarningsMax) return;
-    this.#loosePrefixes.add(key);
-    this.#options.logger.warn({ client, reason }, 'a permission also covers longer names');
   }
 
   #countDenial(): void {
@@ -211,11 +198,15 @@ export class Access {
   }
 
   /** The file can say more or less about somebody than the token does. */
-  #rulesOfClaims({ rules, expiresMs }: Claims): RulesLookup {
+  #rulesOfClaims({ rules, scopeProblem, expiresMs }: Claims): RulesLookup {
     return () => {
       const { clients, webTokens } = this.#rules?.content ?? {};
       const hasEnded = this.#options.clock.wallMs() >= expiresMs || webTokens === undefined;
-      return hasEnded ? undefined : (clients?.get(rules.name) ?? rules);
+      if (hasEnded) return undefined;
+      const listed = clients?.get(rules.name);
+      if (listed === undefined && scopeProblem !== undefined)
+        throw new LogLogError('UNAUTHENTICATED', scopeProblem);
+      return listed ?? rules;
     };
   }
 

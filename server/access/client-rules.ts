@@ -19,9 +19,9 @@ export interface ClientLimits {
 export interface ClientRules {
   readonly name: string;
   readonly rights: ReadonlySet<Right>;
-  /** Begins of the names of streams. A client that has them uses these streams over HTTP, and nothing else. */
+  /** Paths, each with those below it, or prefixes that end in `*`. The client can use only these streams, over HTTP. */
   readonly streams?: readonly string[];
-  /** Prefixes of log names, exact names that end in `$`, `defaultLog` or `everyLog`. The rights apply to these logs only. */
+  /** Log names, optionally followed by `$`, prefixes that end in `*`, or `defaultLog`. The rights apply to these logs only. */
   readonly logs?: readonly string[];
   readonly limits: ClientLimits;
 }
@@ -51,46 +51,41 @@ export const defaultLog = '_default';
 
 export const everyLog = '*';
 
-/** An empty prefix is invalid, so that a missing value in a template does not grant every log. */
-export function isLogPrefix(value: unknown): value is string {
+/** An empty name is invalid, so that a missing value in a template does not grant every log. */
+export function isLogPattern(value: unknown): value is string {
   if (value === defaultLog || value === everyLog) return true;
-  return typeof value === 'string' && isLogName(value.replace(/\$$/, ''));
+  return typeof value === 'string' && isLogName(value.replace(/[$*]$/, ''));
+}
+
+/** The end of a denial, for an operator who took a name for a prefix. */
+export const namesAreExact = 'names are exact, and a prefix ends in *';
+
+/** A name that ends in a separator was meant as a prefix, and would grant nothing. Returns advice for such a name. */
+export function prefixAdvice(name: string): string | undefined {
+  return /[-_.:]$/.test(name) ? `${namesAreExact}: write '${name}*'` : undefined;
 }
 
 /** Without `logs`, only the rights of operators extend beyond the default log. */
 export function coversLog({ logs }: ClientRules, right: Right, log: string): boolean {
   if (logs === undefined) return log === defaultLog || right === 'admin' || right === 'observe';
-  return logs.some((prefix) => matchesLog(prefix, log));
+  return logs.some((pattern) => matchesLog(pattern, log));
 }
 
-function matchesLog(prefix: string, log: string): boolean {
-  return prefix === everyLog || `${log}$`.startsWith(prefix);
-}
-
-/** Returns the entry that grants a log although it looks like the name of another, as `orders` grants `orders2`. */
-export function looseLogPrefix({ logs }: ClientRules, log: string): string | undefined {
-  const matches = logs?.filter((prefix) => matchesLog(prefix, log));
-  return matches?.every((prefix) => prefix !== log && /[a-z0-9]$/.test(prefix))
-    ? matches[0]
-    : undefined;
-}
-
-/** Returns the entry that grants a stream although it ends inside a word, as `users/1` grants `users/10`. */
-export function looseStreamPrefix({ streams }: ClientRules, path: string): string | undefined {
-  if (streams === undefined) return undefined;
-  const name = canonicalName(path);
-  const matches = streams
-    .map((prefix) => canonicalName(prefix))
-    .filter((prefix) => name.startsWith(prefix));
-  const endsInsideWord = ({ length }: string): boolean =>
-    /^[a-z0-9]{2}$/i.test(name.charAt(length - 1) + name.charAt(length));
-  return matches.every(endsInsideWord) ? matches[0] : undefined;
+function matchesLog(pattern: string, log: string): boolean {
+  if (pattern.endsWith('*')) return log.startsWith(pattern.slice(0, -1));
+  return pattern === log || pattern === `${log}$`;
 }
 
 export function coversStream({ streams }: ClientRules, path: string): boolean {
   if (streams === undefined) return true;
   const name = canonicalName(path);
-  return streams.some((prefix) => name.startsWith(canonicalName(prefix)));
+  return streams.some((pattern) => matchesStream(pattern, name));
+}
+
+function matchesStream(pattern: string, name: string): boolean {
+  if (pattern.endsWith('*')) return name.startsWith(canonicalName(pattern.slice(0, -1)));
+  const granted = canonicalName(pattern);
+  return name === granted || name.startsWith(granted.endsWith('/') ? granted : `${granted}/`);
 }
 
 /** Whether the client may know the log's name and status. It needs that of the default log to connect. */

@@ -4,14 +4,7 @@ import type { Logger } from '../../common/logger.js';
 import { withKind } from '../../common/logger.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
 import type { ClientRules, Right } from './client-rules.js';
-import {
-  coversLog,
-  coversStream,
-  defaultLog,
-  looseLogPrefix,
-  looseStreamPrefix,
-  seesLog,
-} from './client-rules.js';
+import { coversLog, coversStream, defaultLog, namesAreExact, seesLog } from './client-rules.js';
 import type { ClientUsage } from './client-usage.js';
 
 /** Returns the client's current rules; undefined if its credentials are no longer accepted. */
@@ -25,8 +18,6 @@ export interface PrincipalParts {
   /** Reports the principal's current number of open streams. */
   readonly onStreams: (principal: Principal, count: number) => void;
   readonly onDenied: () => void;
-  /** Reports a call that was allowed only by a prefix that was probably meant as a whole name. */
-  readonly onLoosePrefix: (client: string, prefix: string, reason: string) => void;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -62,10 +53,6 @@ export class Principal {
       }
       checkRight(rules, call, right);
       if (log !== undefined) checkLog(rules, right, log);
-      const prefix = log === undefined ? undefined : looseLogPrefix(rules, log);
-      if (prefix === undefined) return;
-      const reason = `'${prefix}' also grants log ${log}; write '${prefix}$' to grant only log ${prefix}, or list ${log} too`;
-      this.#parts.onLoosePrefix(name, prefix, reason);
     });
     const { address, logger } = this.#parts;
     if (right === 'admin') {
@@ -105,20 +92,19 @@ export class Principal {
     }
   }
 
-  /** Authorizes an HTTP request for a named stream. `path` is its name, or the prefix of a listing. */
+  /** Authorizes an HTTP request for a named stream. `path` is its name, or a prefix followed by `*`. */
   demandNamed(call: string, right: Right, path: string): Allowed {
     return this.#demand(call, (rules) => {
       const { name } = rules;
       if (!coversStream(rules, path)) {
-        throw new LogLogError('PERMISSION_DENIED', `client ${name} cannot use stream ${path}`);
+        throw new LogLogError(
+          'PERMISSION_DENIED',
+          `client ${name} cannot use stream ${path}; in its 'streams', ${namesAreExact}`,
+        );
       }
       checkRight(rules, call, right);
       // Streams belong to the default log, wherever their shards are.
       checkLog(rules, right, defaultLog);
-      const prefix = looseStreamPrefix(rules, path);
-      if (prefix === undefined) return;
-      const reason = `'${prefix}' also grants stream ${path}; write '${prefix}/' to grant only the streams below it`;
-      this.#parts.onLoosePrefix(name, prefix, reason);
     });
   }
 
@@ -180,7 +166,7 @@ function checkLog(rules: ClientRules, right: Right | undefined, log: string): vo
   const caveat =
     rules.logs === undefined
       ? `, with ${defaultLog} and every other log that it uses or administers`
-      : '';
+      : `, where ${namesAreExact}`;
   const message = `client ${rules.name} is not permitted to use ${subject}; add ${log} to its 'logs' in the access file${caveat}`;
   throw new LogLogError('PERMISSION_DENIED', message);
 }

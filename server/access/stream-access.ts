@@ -11,7 +11,6 @@ import type { Allowed } from './principal.js';
 export interface StreamRequest {
   readonly action: 'create' | 'append' | 'read' | 'delete' | 'list';
   readonly path: string;
-  readonly source?: string | undefined;
   readonly request: IncomingMessage;
 }
 
@@ -29,7 +28,7 @@ export function authorizeWith(
   onAllowed?: (asked: StreamRequest, allowed: Allowed) => void,
 ): (asked: StreamRequest) => Promise<boolean> {
   return async (asked) => {
-    const { action, path, source, request } = asked;
+    const { action, path, request } = asked;
     // A cancelled HTTP/2 request has lost its connection.
     if (request instanceof Http2ServerRequest && request.stream.destroyed) return false;
     try {
@@ -37,8 +36,9 @@ export function authorizeWith(
         socket: connectionOf(request),
         authorization: request.headers.authorization,
       });
-      const allowed = principal.demandNamed(`${action} a stream`, needed[action], path);
-      if (source !== undefined) principal.demandNamed('fork a stream', 'read', source);
+      // A listing needs the permission for every name that starts with its prefix.
+      const name = action === 'list' ? `${path}*` : path;
+      const allowed = principal.demandNamed(`${action} a stream`, needed[action], name);
       onAllowed?.(asked, allowed);
       return true;
     } catch (error) {

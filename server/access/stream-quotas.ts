@@ -11,9 +11,11 @@ export class StreamQuotas {
     this.#exchanges.set(request, new Exchange(request, response));
   }
 
-  /** Called whenever a request is authorized, which is periodically for SSE. Throws RESOURCE_EXHAUSTED. */
-  admit({ request, action }: StreamRequest, allowed: Allowed): void {
-    this.#exchanges.get(request)?.admit(action === 'read' || action === 'list', allowed);
+  /** Called for each authorized action of a request, and periodically for SSE. Throws RESOURCE_EXHAUSTED. */
+  admit({ request }: StreamRequest, allowed: Allowed): void {
+    this.#exchanges
+      .get(request)
+      ?.admit(request.method === 'GET' || request.method === 'HEAD', allowed);
   }
 }
 

@@ -12,12 +12,14 @@ import type { Logger } from '../../common/logger.js';
 import { textOf } from '../../common/text.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { ClientRules, JwtRules } from './client-rules.js';
-import { isLogPrefix, isRight } from './client-rules.js';
+import { isLogPattern, isRight, prefixAdvice } from './client-rules.js';
 
 /** What a token says. */
 export interface Claims {
   /** Its rights are from `scope`, as in `read append loglog:logs:orders`. */
   readonly rules: ClientRules;
+  /** Why `rules` cannot be used. It does not matter for a client that the access file lists. */
+  readonly scopeProblem: string | undefined;
   /** Milliseconds since 1970. */
   readonly expiresMs: number;
 }
@@ -84,7 +86,7 @@ export class WebTokens {
         requiredClaims: ['sub', 'exp'],
       });
       const { sub = '', exp = 0, scope } = payload;
-      const claims = { rules: rulesOf(sub, scope), expiresMs: exp * 1000 };
+      const claims = { ...scopeOf(sub, scope), expiresMs: exp * 1000 };
       this.#remember(token, claims);
       return claims;
     } catch (error) {
@@ -104,17 +106,22 @@ export class WebTokens {
   }
 }
 
-/** An invalid prefix matches no log, but still confines the token to the others. */
-function rulesOf(name: string, scope: unknown): ClientRules {
+/** An invalid name matches no log, but still confines the token to the others. */
+function scopeOf(name: string, scope: unknown): Omit<Claims, 'expiresMs'> {
   const words = typeof scope === 'string' ? scope.split(' ') : [];
   const logs = words
     .filter((word) => word.startsWith(logScope))
     .map((word) => word.slice(logScope.length));
+  const patterns = logs.filter(isLogPattern);
+  const advice = patterns.map((each) => prefixAdvice(logScope + each)).find(Boolean);
   return {
-    name,
-    rights: new Set(words.filter(isRight)),
-    ...(logs.length > 0 && { logs: logs.filter(isLogPrefix) }),
-    limits: {},
+    rules: {
+      name,
+      rights: new Set(words.filter(isRight)),
+      ...(logs.length > 0 && { logs: patterns }),
+      limits: {},
+    },
+    scopeProblem: advice && `the scope of the token is not valid; ${advice}`,
   };
 }
 
@@ -143,8 +150,9 @@ function readKeys(path: string): JWTVerifyGetKey {
   try {
     return createLocalJWKSet(JSON.parse(textOf(readFileSync(path))) as JSONWebKeySet);
   } catch (error) {
-    throw new LogLogError('CONFIG_INVALID', `jwt.keys is not a valid JWKS: ${String(error)}`, {
-      cause: error,
-    });
+    // The message of JSON.parse quotes the file, which may hold a secret or a private key.
+    const cause = error instanceof SyntaxError ? undefined : error;
+    const reason = cause === undefined ? 'the file is not JSON' : String(error);
+    throw new LogLogError('CONFIG_INVALID', `jwt.keys is not a valid JWKS: ${reason}`, { cause });
   }
 }

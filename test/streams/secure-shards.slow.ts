@@ -17,7 +17,7 @@ const rights = ['append', 'read'];
 const clients = {
   app: { rights: [...rights, 'admin', 'observe'] },
   alice: { rights, streams: ['chats/alice/'] },
-  gateway: { rights, logs: ['_default', 'streams-'] },
+  gateway: { rights, logs: ['_default', 'streams-*'] },
   unscoped: { rights },
 };
 

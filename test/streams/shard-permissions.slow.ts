@@ -15,7 +15,7 @@ t.test('sharding without a permission on the new logs warns, and its advice work
   const rights = ['append', 'read', 'admin'];
   const clients = {
     narrow: { rights, tokens: [hashOf('narrow')] },
-    wide: { rights, tokens: [hashOf('wide')], logs: ['_default', 'streams-'] },
+    wide: { rights, tokens: [hashOf('wide')], logs: ['_default', 'streams-*'] },
   };
   await writeFile(access, JSON.stringify({ clients }));
   const node = (await EmbeddedCluster.start(t, 1, { tls, access })).node('n1');

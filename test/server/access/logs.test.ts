@@ -32,15 +32,15 @@ const dataCalls = [
 
 const clients = {
   plain: { rights },
-  shop: { rights, logs: ['shop-'] },
-  both: { rights, logs: ['_default', 'shop-'] },
+  shop: { rights, logs: ['shop-*'] },
+  both: { rights, logs: ['_default', 'shop-*'] },
   all: { rights, logs: ['*'] },
   exact: { rights, logs: ['shop$', 'audit$'] },
   nothing: { rights, logs: [] },
   reader: { rights: ['read'], logs: ['*'] },
   operator: { rights: ['admin'] },
   monitor: { rights: ['observe'] },
-  shopAdmin: { rights: ['admin'], logs: ['shop-'] },
+  shopAdmin: { rights: ['admin'], logs: ['shop-*'] },
 };
 const server = await startGuarded(t, (keys) => ({
   clients: Object.fromEntries(
@@ -89,7 +89,18 @@ t.test('read and append apply to the listed logs, or else to the default log', a
 t.test('a JSON web token lists its logs in the scope', async (t) => {
   const scoped = async (scope: string, subject = 'x'): Promise<string[]> =>
     results(connectAs(await server.issuer.sign(subject, { scope: `read append ${scope}` })));
-  t.same(await scoped('loglog:logs:shop-'), [denied, 'ok', denied]);
+  t.same(await scoped('loglog:logs:shop-*'), [denied, 'ok', denied]);
+  t.same(
+    await scoped('loglog:logs:shop loglog:logs:aud'),
+    [denied, denied, denied],
+    'names are exact',
+  );
+  t.same(await scoped('loglog:logs:shop-', 'shop'), [denied, 'ok', denied], 'an unused scope');
+  const token = await server.issuer.sign('x', { scope: 'read loglog:logs:shop-' });
+  await t.rejects(connectAs(token).listLogs({ linearizable: false }, signal), {
+    code: 'UNAUTHENTICATED',
+    message: /write 'loglog:logs:shop-\*'/,
+  });
   t.same(await scoped('loglog:logs:_default loglog:logs:audit'), ['ok', denied, 'ok']);
   t.same(await scoped('loglog:logs:'), [denied, denied, denied], 'an empty prefix');
   t.same(await scoped('logs:audit'), ['ok', denied, denied], 'a scope of another service');
@@ -158,12 +169,18 @@ t.test('removing a prefix ends the streams and waiting reads on that log', async
   t.same([...(await streams), ...(await reads)], [denied, denied, denied, denied]);
 });
 
-t.test('the access file rejects prefixes that cannot match', async (t) => {
+t.test('the access file rejects names that cannot match', async (t) => {
   const parse = (more: object): unknown =>
     parseAccessRules({ clients: { a: { rights, ...more } } });
-  for (const prefix of ['', '$', 'a$$', 'shop-*', 'Shop', '_', 'a b', null, ['a']]) {
-    t.throws(() => parse({ logs: [prefix] }), /clients\.a\.logs has .* use a prefix/);
+  for (const prefix of ['', '$', 'a$$', 'a*b', '**', 'Shop', '_', 'a b', null, ['a']]) {
+    t.throws(() => parse({ logs: [prefix] }), /clients\.a\.logs has .* use a name/);
   }
+  for (const path of ['', null]) t.throws(() => parse({ streams: [path] }), /matches no stream/);
+  for (const list of ['logs', 'streams'])
+    t.throws(() => parse({ [list]: ['shop-'] }), {
+      code: 'CONFIG_INVALID',
+      message: /write 'shop-\*'/,
+    });
   t.throws(() => parse({ logs: null }), /must be a list/);
   t.throws(() => parse({ logs: ['a'], streams: ['a'] }), /both streams and logs/);
 });
@@ -178,19 +195,20 @@ t.test('an entry that ends in $ grants one log', async (t) => {
   ]);
 });
 
-t.test('a prefix that looks like a whole name warns once when it grants another', async (t) => {
+t.test('a name is exact, and the log line of a denial says so', async (t) => {
   const scopes = {
-    loose: { logs: ['orders'] },
-    meant: { logs: ['orders', 'orders2', 'shop-'] },
-    user: { streams: ['users/1'] },
+    exact: { logs: ['tenant-1'] },
+    prefix: { logs: ['tenant-*'] },
+    user: { streams: ['users/1', 'chats/', 'jobs/a*'] },
   };
   const file = `${server.accessFile}.prefixes`;
   const entries = Object.entries(scopes).map(
     ([name, scope]) => [name, { rights, ...scope, tokens: [hashOf(name)] }] as const,
   );
   await writeFile(file, JSON.stringify({ clients: Object.fromEntries(entries) }));
-  const warnings: object[] = [];
-  const logger = { ...quiet, warn: (fields: object) => void warnings.push(fields) };
+  const reasons: unknown[] = [];
+  const warn = ({ reason }: { readonly reason?: string }) => void reasons.push(reason);
+  const logger = { ...quiet, warn };
   const access = await Access.open({
     file,
     nodeUris: '',
@@ -201,15 +219,20 @@ t.test('a prefix that looks like a whole name warns once when it grants another'
   t.teardown(() => access.close());
   const as = async (name: string) =>
     access.identify({ socket: new Socket(), authorization: `Bearer ${name}` });
-  (await as('loose')).demand('read', 'read', 'orders');
-  for (const log of ['orders2', 'shop-a']) (await as('meant')).demand('read', 'read', log);
-  for (const path of ['users/1', 'users/1/a']) (await as('user')).demandNamed('read', 'read', path);
-  t.same(warnings, []);
-  for (const log of ['orders2', 'orders3']) (await as('loose')).demand('read', 'read', log);
-  (await as('user')).demandNamed('read', 'read', 'users/10');
-  t.equal(warnings.length, 2);
-  t.match(warnings, [
-    { client: 'loose', reason: "log orders2; write 'orders$'" },
-    { client: 'user', reason: "stream users/10; write 'users/1/'" },
-  ]);
+  const [exact, prefix] = [await as('exact'), await as('prefix')];
+  exact.demand('read', 'read', 'tenant-1');
+  prefix.demand('read', 'read', 'tenant-12');
+  t.throws(() => exact.demand('read', 'read', 'tenant-12'), { code: denied });
+  t.throws(() => prefix.demand('read', 'read', 'tenant'), { code: denied });
+  const request = { socket: new Socket(), headers: { authorization: 'Bearer user' } };
+  const may = (action: 'read' | 'list', path: string) =>
+    authorizeWith(access)({ action, path, request: request as IncomingMessage });
+  for (const path of ['users/1', 'users/1/a', 'users/%31/a', 'chats/a', 'jobs/a', 'jobs/ab'])
+    t.ok(await may('read', path), path);
+  for (const path of ['users/10', 'users/1-a', 'users/1%2Fa', 'chats', 'jobs/b'])
+    t.notOk(await may('read', path), path);
+  for (const path of ['users/1/', 'chats/', 'jobs/a']) t.ok(await may('list', path), path);
+  t.notOk(await may('list', 'users/1'), 'the listing would include users/10');
+  t.equal(reasons.length, 8);
+  for (const reason of reasons) t.match(reason, 'names are exact, and a prefix ends in *');
 });

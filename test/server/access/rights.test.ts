@@ -209,8 +209,8 @@ t.test('a client of some streams cannot use others', async (t) => {
   t.teardown(() => access.close());
   const authorize = authorizeWith(access);
   const request = { socket: new Socket(), headers: { authorization: 'Bearer chat' } };
-  const ask = (action: 'read' | 'list' | 'create', path: string, source?: string) =>
-    authorize({ action, path, source, request: request as IncomingMessage });
+  const ask = (action: 'read' | 'list' | 'create', path: string) =>
+    authorize({ action, path, request: request as IncomingMessage });
   t.ok(await ask('read', 'chats/1'));
   t.ok(await ask('list', 'chats/'));
   t.notOk(await ask('list', 'c'), 'nor see their names');
