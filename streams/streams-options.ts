@@ -20,7 +20,7 @@ export interface StreamsOptions<States = Record<string, unknown>> {
    * nodes that serve streams.
    */
   readonly replica?: boolean;
-  /** Authorizes every HTTP request, whether or not the stream exists. Without it, everything is allowed. */
+  /** Authorizes every HTTP request, whether or not the stream exists. `handler` and `fetch` require it. */
   readonly authorize?: (access: StreamAccess) => Permission | Promise<Permission>;
   /** How long a long poll waits for new data, in milliseconds; 20 s by default. */
   readonly longPollMs?: number;
@@ -62,9 +62,9 @@ export interface HandlerOptions {
   /** The URL path under which the streams are served; `/v1/stream` by default. */
   readonly base?: string;
   /**
-   * Other origins whose pages may use the streams, with credentials: `['https://app.example.com']`. By default, all
-   * origins are allowed without credentials (`'*'`), unless CORS middleware in front of the handler restricts them.
-   * Outside production and without `authorize`, the default rejects requests from other sites to a loopback host.
+   * Other origins whose pages may use the streams, with credentials: `['https://app.example.com']`. `'*'` allows all
+   * origins without credentials. By default, only the same origin is allowed, and those that CORS middleware in front
+   * of `handler` has allowed.
    */
   readonly origins?: '*' | readonly string[];
 }

@@ -8,14 +8,20 @@ import { createServer } from 'node:http';
 import { Node, Streams } from '@loglog/loglog';
 
 const node = await Node.start({ id: 'n1', clusterName: 'agents', directory: 'agent-data' });
-const streams = await Streams.open(node, { directory: 'agent-streams-data' });
+// Only the holder of this token may use the session.
+const authorization = `Bearer ${crypto.randomUUID()}`;
+const streams = await Streams.open(node, {
+  directory: 'agent-streams-data',
+  authorize: ({ path, headers }) =>
+    path === 'sessions/42' && headers['authorization'] === authorization,
+});
 const server = createServer(streams.handler());
 await new Promise((resolve) => server.listen(0, '127.0.0.1', () => resolve(undefined)));
 const { port } = /** @type {import('node:net').AddressInfo} */ (server.address());
 const session = `http://127.0.0.1:${port}/v1/stream/sessions/42`;
 
-const json = { 'content-type': 'application/json' };
-await request(session, { method: 'PUT', headers: json });
+const headers = { authorization, 'content-type': 'application/json' };
+await request(session, { method: 'PUT' });
 
 /** @typedef {{ role: string, text: string }} Step */
 
@@ -36,7 +42,7 @@ const plan = process.argv[2] ? JSON.parse(await readFile(process.argv[2], 'utf8'
  * @param {RequestInit} [options]
  */
 async function request(url, options) {
-  const response = await fetch(url, options);
+  const response = await fetch(url, { headers, ...options });
   if (!response.ok) throw new Error(`${response.status} ${await response.text()}`);
   return response;
 }
@@ -64,7 +70,7 @@ async function runAgent(crashAfter) {
     if (index < steps.length) continue;
     if (index === crashAfter) return console.log('agent: crashes');
     // When this returns, the step is on disk.
-    await request(session, { method: 'POST', headers: json, body: JSON.stringify(step) });
+    await request(session, { method: 'POST', body: JSON.stringify(step) });
   }
 }
 

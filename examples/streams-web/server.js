@@ -12,10 +12,11 @@ const { PORT = '8080', LOGLOG_CLUSTER = '127.0.0.1:7600,127.0.0.1:7610,127.0.0.1
   process.env;
 
 const client = await connect(LOGLOG_CLUSTER);
-// Browsers may read. Only this process writes, with a secret that it has made up.
+// Browsers may read the ticks. Only this process writes, with a secret that it has made up.
 const secret = crypto.randomUUID();
 const streams = await Streams.open(client, {
-  authorize: ({ action, headers }) => action === 'read' || headers['authorization'] === secret,
+  authorize: ({ action, path, headers }) =>
+    path === 'ticks' && (action === 'read' || headers['authorization'] === secret),
 });
 const handle = streams.handler();
 const page = await readFile(new URL('index.html', import.meta.url));

@@ -1,5 +1,7 @@
 /** The origin of a request, and cross-origin access (CORS). */
 import type { IncomingMessage } from 'node:http';
+import type { TLSSocket } from 'node:tls';
+import type { Logger } from '../../common/logger.js';
 import { invalidOrigin, parseOrigin } from '../../common/parse/origin.js';
 import { LogLogError } from '../../proto/errors.js';
 import { Rejected } from '../state/rejected.js';
@@ -44,8 +46,8 @@ export function checkOrigins(origins: AllowedOrigins): AllowedOrigins {
 }
 
 /**
- * The origin that the client addressed, which differs from the connection's behind a reverse proxy. A client that forges
- * these headers changes only the `Location` of its own response.
+ * The origin that the client addressed, which differs from the connection's behind a reverse proxy. A page of another
+ * origin cannot forge these headers, because they need a preflight.
  */
 export function requestOrigin({ headers, socket }: IncomingMessage): string {
   const first = (name: string): string | undefined =>
@@ -62,88 +64,88 @@ export function requestOrigin({ headers, socket }: IncomingMessage): string {
   return `${isSecure ? 'https' : 'http'}://${host}`;
 }
 
-/** Sets the CORS headers. Throws 403 for an origin that is not allowed, because a simple POST has no preflight. */
+/**
+ * Sets the CORS headers, and throws 403 if they do not allow the request. A browser only withholds the response: it sends
+ * a simple POST, with the user's cookies, without a preflight.
+ */
 export function applyCors(
   request: IncomingMessage,
   response: Responder,
   origins: AllowedOrigins | undefined,
+  logger: Logger | undefined,
 ): void {
+  const { origin } = request.headers;
   // Browsers send Origin with every POST, and its response is not cached for others.
-  if (request.method === 'POST' && request.headers.origin === undefined) return;
+  if (request.method === 'POST' && origin === undefined) return;
+  setCorsHeaders(request, response, origins);
+  if (origin === undefined || isSameOrigin(request, origin)) return;
+  const problem = crossOriginProblem(request, response, origins);
+  if (problem === undefined) return;
+  const reason = `origin ${origin} ${problem}; list it in the option origins of streams.handler or streams.fetch, or in --streams-origins; if it is the server's own, make the reverse proxy pass on the Host header`;
+  // The page cannot read the response, so its developer would see only a generic CORS error.
+  logger?.warn({ reason }, 'refused a stream request from another origin');
+  // The protocol's conformance suite expects 204 for a preflight. The response allows no origin.
+  if (request.method !== 'OPTIONS' || origins !== undefined)
+    throw new Rejected('PERMISSION_DENIED', reason);
+}
+
+/** Without `origins`, the headers of CORS middleware stay as they are. */
+function setCorsHeaders(
+  request: IncomingMessage,
+  response: Responder,
+  origins: AllowedOrigins | undefined,
+): void {
+  const { origin } = request.headers;
   const exposed = response.getHeader('access-control-expose-headers');
   response.setHeader(
     'access-control-expose-headers',
     exposed === undefined ? exposedHeaders : `${String(exposed)}, ${exposedHeaders}`,
   );
-  const isOpen = origins === '*' || (origins === undefined && !hasOriginPolicy(response));
-  response.setHeader('cross-origin-resource-policy', isOpen ? 'cross-origin' : 'same-origin');
-  if (isOpen) response.setHeader('access-control-allow-origin', '*');
-  if (origins === undefined || origins === '*') return;
-  response.setHeader('vary', withVary(response, 'Origin'));
-  const { origin, 'sec-fetch-site': site } = request.headers;
-  if (origin !== undefined && origins.includes(origin)) {
+  if (origins === '*') response.setHeader('access-control-allow-origin', '*');
+  else if (origins !== undefined) response.setHeader('vary', withVary(response, 'Origin'));
+  if (origins !== '*' && origin !== undefined && origins?.includes(origin)) {
     response.setHeader('access-control-allow-origin', origin);
     response.setHeader('access-control-allow-credentials', 'true');
-  } else if (origin !== undefined && site !== 'same-origin' && origin !== requestOrigin(request)) {
-    throw new Rejected(
-      'PERMISSION_DENIED',
-      `origin ${origin} is not allowed; add it to the server's allowed origins`,
-    );
   }
+  // An image or script element sends no Origin, so only this header keeps other sites from embedding a stream.
+  const isOpen = (origins ?? response.getHeader('access-control-allow-origin')) === '*';
+  const policy = isOpen && !hasCredentials(request) ? 'cross-origin' : 'same-origin';
+  response.setHeader('cross-origin-resource-policy', policy);
 }
 
 /**
- * Protects a development server that has no access policy: any site that the developer visits can make the browser send
- * requests to localhost.
+ * Sec-Fetch-Site is correct behind any proxy, but browsers send it only over HTTPS and to loopback hosts. Otherwise the
+ * hosts are compared without the scheme, which a proxy that terminates TLS may not report.
  */
-export function isForeignSite(request: IncomingMessage, response: Responder): boolean {
-  const { origin, 'sec-fetch-site': site } = request.headers;
-  if (origin === undefined || site === 'same-origin' || site === 'same-site') return false;
-  if (process.env['NODE_ENV'] === 'production') return false;
-  // CORS middleware has allowed the origin.
-  if (response.getHeader('access-control-allow-origin') !== undefined) return false;
-  // Browsers send Sec-Fetch-Site to a loopback host, but not over plain HTTP to a proxy on the network, such as Vite's.
-  if (site === undefined && isOnLocalNetwork(origin)) return false;
-  // Any site can obtain the origin `null` with a sandboxed frame. Other schemes belong to installed applications.
-  const isForeign = /^(https?:|null$)/.test(origin) && !isLoopback(origin);
-  return isForeign && isLoopback(requestOrigin(request)) && !isProxied(request);
+function isSameOrigin(request: IncomingMessage, origin: string): boolean {
+  const site = request.headers['sec-fetch-site'];
+  if (site !== undefined) return site === 'same-origin' || site === 'none';
+  const addressed = requestOrigin(request).replace(/^https?/, origin.split(':', 1).join());
+  return /^https?:/.test(origin) && URL.canParse(addressed) && new URL(addressed).origin === origin;
 }
 
-/**
- * Throws 403, except for a preflight, to which the protocol's conformance suite expects 204. That response allows no
- * origin, so the browser does not send the request.
- */
-export function refuseForeignSite({ method, headers }: IncomingMessage): void {
-  if (method === 'OPTIONS') return;
-  throw new Rejected(
-    'PERMISSION_DENIED',
-    `origin ${headers.origin} is not allowed on a loopback host; add it to the option origins of streams.handler or streams.fetch, or make your reverse proxy pass on the Host header`,
+function crossOriginProblem(
+  request: IncomingMessage,
+  response: Responder,
+  origins: AllowedOrigins | undefined,
+): string | undefined {
+  const { origin = '' } = request.headers;
+  if (typeof origins === 'object') return origins.includes(origin) ? undefined : 'is not allowed';
+  const allowed = response.getHeader('access-control-allow-origin');
+  if (allowed !== '*' && allowed !== origin) return 'is not allowed';
+  const allowsCredentials =
+    allowed === origin && String(response.getHeader('access-control-allow-credentials')) === 'true';
+  if (allowsCredentials || !hasCredentials(request)) return undefined;
+  return 'is allowed only without cookies or other credentials';
+}
+
+/** Whether the request has credentials that a browser adds automatically. A page must supply a bearer token itself. */
+function hasCredentials({ headers, socket }: IncomingMessage): boolean {
+  return (
+    headers.cookie !== undefined ||
+    /^(basic|digest|negotiate|ntlm) /i.test(headers.authorization ?? '') ||
+    (socket as Partial<TLSSocket>).authorized === true
   );
-}
-
-/**
- * Detects a reverse proxy that has replaced the Host header. nginx adds no header by default, but uses HTTP/1.0. A
- * loopback client address proves nothing, because Next.js adds it to direct requests.
- */
-function isProxied({ headers, httpVersion }: IncomingMessage): boolean {
-  if (httpVersion === '1.0' || (headers.via ?? headers.forwarded ?? headers['x-real-ip']))
-    return true;
-  const client = headers['x-forwarded-for']?.toString();
-  return client !== undefined && !/^(::1|(::ffff:)?127\.[\d.]+)$/.test(client);
-}
-
-/** Whether the origin uses plain HTTP, with an address or a name that no public site can have. */
-function isOnLocalNetwork(origin: string): boolean {
-  if (!origin.startsWith('http:') || !URL.canParse(origin)) return false;
-  const addresses = /^((10|172\.(1[6-9]|2\d|3[01])|192\.168)\.[\d.]+|\[f[cd]\w\w:.*\])$/;
-  const names = /^[\w-]+$|\.(local|internal|test|home\.arpa)$/;
-  const { hostname } = new URL(origin);
-  return addresses.test(hostname) || names.test(hostname);
-}
-
-function isLoopback(origin: string): boolean {
-  const names = /^((.+\.)?localhost\.?|127\.[\d.]+|0\.0\.0\.0|\[::(1?|ffff:7f\w\w:\w+)\])$/;
-  return URL.canParse(origin) && names.test(new URL(origin).hostname);
 }
 
 /** Allows every requested header: applications send their own, for example for authentication and tracing. */
@@ -158,11 +160,4 @@ export function preflight({ headers }: IncomingMessage): Answer {
       vary: 'Access-Control-Request-Headers',
     },
   };
-}
-
-/** True if CORS middleware has restricted the origins. When it refuses one, it sets only `Vary`. */
-function hasOriginPolicy(response: Responder): boolean {
-  const allowed = response.getHeader('access-control-allow-origin');
-  if (allowed !== undefined) return allowed !== '*';
-  return /(^|,)\s*origin\s*(,|$)/i.test(String(response.getHeader('vary')));
 }

@@ -54,6 +54,7 @@ export async function openApplication(
     },
   });
   const streams = await library.Streams.open(client, {
+    authorize: () => true,
     directory: join(directory, 'streams'),
     ...(library === current.library && { hotBytes: 1 }),
   });

@@ -100,7 +100,7 @@ t.test('a relative directory that leads elsewhere after chdir is reported', asyn
 });
 
 const { logger, warnings } = recordedWarnings();
-const loglog = await open({ temporary: true, longPollMs: 60_000, logger });
+const loglog = await open({ temporary: true, longPollMs: 60_000, logger, authorize: () => true });
 t.teardown(loglog.close);
 
 for (const live of ['sse', 'long-poll'])

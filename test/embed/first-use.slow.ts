@@ -24,6 +24,7 @@ t.beforeEach(() => void (warnings.length = 0));
 function openIn(name: string, options = {}): Promise<LogLog> {
   const logger = { ...quiet, warn, error: warn };
   return open({
+    authorize: () => true,
     directory: join(root, name),
     handleSignals: false,
     logger,

@@ -12,6 +12,7 @@ import { owned } from '../support/processes.js';
 import { temporaryDirectory } from '../support/temporary.js';
 import { freePorts, until } from '../support/host-process.js';
 import { codeOf, json, request, text, textOf } from '../streams/simulated-streams.js';
+import { callerOf, serveListener } from '../streams/streams-server.js';
 
 /** The messages of the process warnings from now on. */
 function warningsOf(t: Test): string[] {
@@ -28,7 +29,7 @@ async function threePeers(): Promise<Record<string, string>> {
   );
 }
 
-t.test('calls with one directory share an instance, with the newest callbacks', async (t) => {
+t.test('calls with one directory share an instance, with the newest reducers', async (t) => {
   const directory = await temporaryDirectory(t);
   const warnings = warningsOf(t);
   const [first, second] = await Promise.all([
@@ -46,12 +47,10 @@ t.test('calls with one directory share an instance, with the newest callbacks', 
   t.equal((await streams.state('a')).state, 5);
   await open({
     directory,
-    authorize: () => false,
     reducers: { a: { version: 1, initial: 1, reduce: (product, n: number) => product * n } },
   });
   await open({ directory });
   t.equal((await streams.state('a')).state, 6);
-  t.equal((await request(streams, 'a')).status, 403);
   t.strictSame(warnings, []);
   await open({ directory, retainBytes: 2 ** 30 });
 
@@ -64,6 +63,18 @@ t.test('calls with one directory share an instance, with the newest callbacks', 
   t.equal(await textOf(again.streams.read('a')), '[2,3,4]');
   t.strictSame(warnings, ['open was called again with other options; restart to apply them']);
   await again.close();
+});
+
+t.test('a handler keeps the rule of the call that it came from', async (t) => {
+  const directory = await temporaryDirectory(t);
+  await using first = await open({ directory, authorize: ({ path }) => path === 'a' });
+  const call = callerOf(await serveListener(t, first.streams.handler()));
+  const second = await open({ directory, authorize: () => true });
+  await second.streams.create('b', json);
+  t.equal((await request(second.streams, 'b')).status, 200);
+  t.same([(await call('GET', 'b')).status, (await request(first.streams, 'b')).status], [403, 403]);
+  const third = await open({ directory });
+  t.throws(() => third.streams.handler(), { code: 'CONFIG_INVALID' }, 'a rule is not inherited');
 });
 
 t.test('a failed start can be repeated, and temporary instances leave nothing', async (t) => {
@@ -204,7 +215,7 @@ t.test('a signal closes the instance, and ends the process unless the host liste
       import { createServer } from 'node:http';
       import { open } from '${new URL('../../index.js', import.meta.url).href}';
       ${host}
-      const { streams } = await open();
+      const { streams } = await open({ authorize: () => true });
       await streams.create('a');
       const server = createServer({ keepAliveTimeout: 1e9 }, streams.handler());
       server.listen(0, '127.0.0.1', () => console.log(server.address().port));`;

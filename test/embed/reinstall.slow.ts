@@ -26,7 +26,7 @@ import { repositoryRoot } from '../project/repository.js';
 /** On a message, it uses each feature for the first time. */
 const program = `
   import { open } from '@loglog/loglog';
-  const { streams, keys, locks, client } = await open({ directory: 'data', ...JSON.parse(process.argv[2]) });
+  const { streams, keys, locks, client } = await open({ directory: 'data', authorize: () => true, ...JSON.parse(process.argv[2]) });
   process.on('message', async () => {
     const { status } = await streams.fetch(new Request('http://localhost/v1/stream/s', { method: 'PUT' }));
     await keys.set('key', 1);

@@ -19,7 +19,11 @@ const stallMs = 30;
 
 const [options = '', ownerPid] = process.argv.slice(2);
 const reducers = { 'sums/': { version: 1, initial: 0, reduce: () => 1 } };
-const loglog = await open({ ...(JSON.parse(options) as OpenOptions), reducers });
+const loglog = await open({
+  ...(JSON.parse(options) as OpenOptions),
+  reducers,
+  authorize: () => true,
+});
 const rows = Object.entries(await publicCalls(loglog));
 
 /** Keeps requests from the node, and returns a function that lets them pass. */

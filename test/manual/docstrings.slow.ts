@@ -52,7 +52,7 @@ const counter = await Machine.open(client, { name: 'counter', apply });
 
 const streaming = `import { connect, Streams } from '@loglog/loglog';
 const client = await connect('localhost:7600');
-const streams = await Streams.open(client);
+const streams = await Streams.open(client, { authorize: () => true });
 await streams.create('orders', { contentType: 'application/json' });
 `;
 

@@ -26,6 +26,38 @@ export const accessMutations: readonly Mutation[] = [
     'logs: logs.filter(isVisible),',
     'logs,',
   ]),
+  breaks('rights are asked for', 'log-name-as-prefix', 'takes the name of a log for a prefix', [
+    'pattern === log ||',
+    'log.startsWith(pattern) ||',
+    'matchesLog',
+  ]),
+  breaks('rights are asked for', 'stream-name-as-prefix', 'takes a stream path for a prefix', [
+    'name === granted ||',
+    'name.startsWith(granted) ||',
+    'matchesStream',
+  ]),
+  breaks('rights are asked for', 'fork-any-stream', 'forks a stream without read on it', [
+    "await demand(context, accessOf(request, 'read', source), 'the source of a fork');",
+    ';',
+  ]),
+  breaks('rights are asked for', 'append-trims', 'lets an append trim its stream', [
+    "await demand(context, accessOf(request, 'delete', path), 'Stream-Trim-Before');",
+    ';',
+  ]),
+  breaks('rights are asked for', 'append-closes', 'lets an append close its stream', [
+    "await demand(context, accessOf(request, 'create', path), 'Stream-Closed');",
+    ';',
+  ]),
+  breaks('rights are asked for', 'list-every-stream', 'lists the streams of others', [
+    'if (permission) visible.push(stream);',
+    'visible.push(stream);',
+    'visibleAmong',
+  ]),
+  breaks('rights are asked for', 'foreign-cookies', 'accepts the cookies of any site', [
+    'allowsCredentials || !hasCredentials(request)',
+    'true',
+    'crossOriginProblem',
+  ]),
   breaks('rights can be lost', 'streams-for-ever', 'never ends streams without a right', [
     'for (const check of this.#streams) check();',
     '',

@@ -466,7 +466,12 @@ export const areas: readonly Area[] = [
     name: 'access',
     mutations: accessMutations,
     isCore: false,
-    tests: ['server/access', 'server/peers/certificates.test.js'],
+    tests: [
+      'server/access',
+      'server/peers/certificates.test.js',
+      'streams/authorize.test.js',
+      'streams/foreign-sites.test.js',
+    ],
   },
 ];
 

@@ -1,77 +1,98 @@
-/** A handler without an access policy on a developer's machine, and the pages that the browser shows. */
+/** Which pages may use the streams, by the headers that a browser sends. foreign-sites.slow.ts uses a real browser. */
 import assert from 'node:assert/strict';
-import { connect } from 'node:net';
-import { text } from 'node:stream/consumers';
 import t from 'tap';
+import type { HandlerOptions } from '../../index.js';
+import { quiet } from '../../common/logger.js';
+import { textOf } from './simulated-streams.js';
 import { callerOf, serveListener, serveStreams } from './streams-server.js';
 
+type Headers = Record<string, string>;
+
+const warnings: object[] = [];
+const logger = { ...quiet, warn: (fields: object) => void warnings.push(fields) };
 const {
   url,
   streams: [streams],
-} = await serveStreams(t, 1);
+} = await serveStreams(t, 1, { logger });
 assert(streams);
 const call = callerOf(url);
 const origin = 'https://other.example';
-await call('PUT', 'a');
+const cookie = 'session=1';
+const text = { 'content-type': 'text/plain' };
+await call('PUT', 'a', text);
 
-t.test('another site can neither read nor write', async (t) => {
+t.test('another origin can neither read nor write', async (t) => {
   for (const headers of [
     { origin },
+    { origin, cookie },
     { origin: 'null' },
-    { origin: 'http://localhost.other.example' },
-    { origin: 'http://192.168.1.5.other.example' },
-    { origin: 'http://192.168.1.5', 'sec-fetch-site': 'cross-site' },
-    // Next.js adds these to a direct request.
-    { origin, 'x-forwarded-host': 'localhost:3000', 'x-forwarded-for': '::1' },
-  ]) {
+    { origin: 'app://shop' },
+    { origin: 'http://127.0.0.1:1' },
+    { origin, 'x-forwarded-host': 'api.example' },
+    { origin, 'sec-fetch-site': 'same-site' },
+    { origin, 'sec-fetch-site': 'cross-site', 'x-forwarded-host': 'other.example' },
+  ] as Headers[]) {
+    warnings.length = 0;
     const preflight = await call('OPTIONS', 'a', headers);
     t.same([preflight.status, preflight.headers.get('access-control-allow-origin')], [204, null]);
+    t.match(warnings, [{ reason: 'option origins' }], 'the log explains the CORS error');
     for (const method of ['GET', 'POST', 'DELETE']) {
-      const response = await call(method, 'a', headers);
+      const response = await call(
+        method,
+        'a',
+        { ...text, ...headers },
+        method === 'POST' ? 'x' : undefined,
+      );
       t.same([response.status, response.headers.get('access-control-allow-origin')], [403, null]);
       t.match(await response.text(), /option origins.*proxy pass on the Host header/);
     }
   }
-  const request = new Request('http://[::1]:3000/v1/stream/a', { headers: { origin } });
-  t.equal((await streams.fetch(request)).status, 403);
-  t.equal((await call('HEAD', 'a')).status, 200);
-});
-
-t.test('local pages and proxied applications are served', async (t) => {
-  for (const headers of [
-    { origin: 'http://localhost:5173' },
-    { origin: 'https://shop.localhost' },
-    // A phone that uses a development proxy, which replaces Host and adds no header.
-    { origin: 'http://192.168.1.5:5173' },
-    { origin: 'http://laptop.local:5173' },
-    { origin: 'http://intranet' },
-    { origin: 'app://shop' },
-    { origin, 'sec-fetch-site': 'same-origin' },
-    { origin, 'x-forwarded-host': 'api.example' },
-    { origin, forwarded: 'for=192.0.2.1' },
-    { origin, 'x-forwarded-for': '192.0.2.1' },
-  ])
-    t.equal((await call('HEAD', 'a', headers)).status, 200, JSON.stringify(headers));
   const request = new Request('https://api.example/v1/stream/a', { headers: { origin } });
-  t.equal((await streams.fetch(request)).status, 200);
-  const { host, hostname, port } = new URL(url);
-  const socket = connect(Number(port), hostname);
-  socket.write(`HEAD /v1/stream/a HTTP/1.0\r\nHost: ${host}\r\nOrigin: ${origin}\r\n\r\n`);
-  t.match(await text(socket), /^HTTP\/1.1 200/, "as with nginx's defaults");
+  t.equal((await streams.fetch(request)).status, 403);
+  t.equal(await textOf(streams.read('a')), '');
+  const { headers } = await call('GET', 'a');
+  t.equal(headers.get('cross-origin-resource-policy'), 'same-origin', 'nor embed a stream');
 });
 
-t.test('options, middleware and production allow the site', async (t) => {
-  for (const origins of ['*', [origin]] as const) {
-    const request = new Request(`${url}/v1/stream/a`, { headers: { origin } });
-    t.equal((await streams.fetch(request, { origins })).status, 200);
-  }
-  const handle = streams.handler();
-  const withCors = await serveListener(t, (request, response) =>
-    handle(request, response.setHeader('access-control-allow-origin', '*')),
-  );
-  t.equal((await callerOf(withCors)('HEAD', 'a', { origin })).status, 200);
-  const { env } = process;
-  t.teardown(() => void (process.env = env));
-  process.env = { ...env, NODE_ENV: 'production' };
-  t.equal((await call('HEAD', 'a', { origin })).status, 200);
+t.test('the same origin is served, also behind a reverse proxy', async (t) => {
+  for (const headers of [
+    { origin: url },
+    // The proxy terminates TLS, and does not say so.
+    { origin: url.replace('http', 'https') },
+    // The proxy replaces Host.
+    { origin, 'sec-fetch-site': 'same-origin' },
+    { origin: 'null', 'sec-fetch-site': 'same-origin' },
+    { origin, 'x-forwarded-host': 'Other.example:443' },
+    { origin, forwarded: 'proto=https;host=other.example' },
+    { origin: 'http://intranet:8080', 'x-forwarded-host': 'intranet:8080' },
+  ] as Headers[])
+    t.equal((await call('HEAD', 'a', { cookie, ...headers })).status, 200, JSON.stringify(headers));
+});
+
+t.test('options and middleware allow an origin, but a wildcard no credentials', async (t) => {
+  const statuses = async (options: HandlerOptions, middleware: Headers = {}): Promise<number[]> => {
+    const handle = streams.handler(options);
+    const own = await serveListener(t, (request, response) => {
+      for (const [name, value] of Object.entries(middleware))
+        response.setHeader(`access-control-allow-${name}`, value);
+      handle(request, response);
+    });
+    const credentials: Headers[] = [
+      { authorization: 'Bearer a' },
+      { cookie },
+      { authorization: 'Basic YTpi' },
+    ];
+    return Promise.all(
+      credentials.map(
+        async (each) => (await callerOf(own)('HEAD', 'a', { origin, ...each })).status,
+      ),
+    );
+  };
+  t.same(await statuses({ origins: [origin] }), [200, 200, 200]);
+  t.same(await statuses({}, { origin, credentials: 'true' }), [200, 200, 200]);
+  t.same(await statuses({ origins: '*' }), [200, 403, 403]);
+  t.same(await statuses({}, { origin: '*', credentials: 'true' }), [200, 403, 403]);
+  t.same(await statuses({}, { origin }), [200, 403, 403]);
+  t.same(await statuses({}, { origin: 'https://app.example' }), [403, 403, 403]);
+  t.same(await statuses({ origins: [] }, { origin: '*' }), [403, 403, 403]);
 });

@@ -29,7 +29,7 @@ t.test('streams over HTTP', async (t) => {
     t.equal((await call('GET', 'none')).status, 404);
     const fork = { ...text, 'Stream-Forked-From': '/v1/stream/none' };
     t.equal((await call('PUT', 'fork', fork)).status, 404);
-    t.same(asked, ['read secret ', 'read none ', 'create fork none']);
+    t.same(asked, ['read secret ', 'read none ', 'create fork none', 'read none ']);
   });
 
   t.test('an append with If-Match fails when another one came first', async (t) => {

@@ -120,7 +120,7 @@ t.test(
       const reducers = { [prefix]: { version: 1, initial: 0, reduce: () => 0 } };
       const codes = await Promise.all([
         codeOf(streams.consume(`g${delayMs}`, { prefix, trim: true }, () => {})),
-        codeOf(pause(delayMs).then(() => other[internal].reconfigure({ reducers }))),
+        codeOf(pause(delayMs).then(() => other[internal].replaceReducers(reducers))),
       ]);
       t.same(codes.toSorted(), ['INVALID_ARGUMENT', 'ok']);
       const names = (await streams.groups.list()).map(({ name }) => name);

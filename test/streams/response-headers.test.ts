@@ -100,7 +100,7 @@ t.test('a preflight allows the headers of the application', async (t) => {
     'access-control-request-headers': 'traceparent,x-api-key',
   });
   t.equal(headers.get('access-control-allow-headers'), 'traceparent,x-api-key');
-  t.equal(headers.get('access-control-allow-origin'), '*');
+  t.equal(headers.get('access-control-allow-origin'), null);
 });
 
 t.test('origins restricts cross-origin reads and writes', async (t) => {

@@ -46,7 +46,11 @@ export class ShardedCluster {
 
   /** A gateway in a process without a node. */
   outside(name: string, replica = false): Promise<Streams> {
-    return Streams.open(this.cluster.client(name), { ...this.#options, replica });
+    return Streams.open(this.cluster.client(name), {
+      authorize: () => true,
+      ...this.#options,
+      replica,
+    });
   }
 
   kill(id: string): void {
@@ -96,6 +100,6 @@ export class ShardedCluster {
         throw new LogLogError('UNAVAILABLE', 'the connection was lost', { outcome: 'unknown' });
       });
     const node = { id, client, [internal]: { register } };
-    this.#streams.set(id, await Streams.open(node, this.#options));
+    this.#streams.set(id, await Streams.open(node, { authorize: () => true, ...this.#options }));
   }
 }

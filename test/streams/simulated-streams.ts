@@ -21,7 +21,7 @@ export function simulated(
     const { cluster, admin, run } = await tieredCluster(1);
     let count = 0;
     const open: World['open'] = (options) =>
-      Streams.open(cluster.client(`gateway ${count++}`), options);
+      Streams.open(cluster.client(`gateway ${count++}`), { authorize: () => true, ...options });
     const pause: World['pause'] = (delayMs) =>
       new Promise((resolve) => cluster.clock.after(delayMs, resolve));
     await run(body(t, { cluster, admin, open, pause }));

@@ -38,7 +38,11 @@ export async function serveStreams(
   const directory = await temporaryDirectory(t, stop);
   const streams = await Promise.all(
     [...cluster.nodes.values()].map((node) =>
-      Streams.open(node, { directory: join(directory, node.id), ...options }),
+      Streams.open(node, {
+        directory: join(directory, node.id),
+        authorize: () => true,
+        ...options,
+      }),
     ),
   );
   const handlers = streams.map((each) => each.handler());

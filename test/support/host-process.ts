@@ -2,7 +2,7 @@
 import type { ChildProcess } from 'node:child_process';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdir, writeFile } from 'node:fs/promises';
+import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Test } from 'tap';
@@ -69,6 +69,14 @@ export async function writeRecipe(
     await writeFile(join(directory, name), code);
   }
   return blocks.map(([, , name = '']) => name);
+}
+
+/** Extends a recipe's rule, under which HTTP clients can only read `public/`, to all actions on those streams. */
+export async function allowPublicWrites(file: string): Promise<void> {
+  const source = await readFile(file, 'utf8');
+  const readOnly = "action === 'read' && path.startsWith('public/')";
+  if (!source.includes(readOnly)) throw new Error(`${file} does not have the read-only rule`);
+  await writeFile(file, source.replace(readOnly, "path.startsWith('public/')"));
 }
 
 export class HostProcess {

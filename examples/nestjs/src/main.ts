@@ -7,7 +7,9 @@ import { AppModule } from './app.module';
 import { ClusterIoAdapter } from './cluster-io.adapter';
 
 async function bootstrap(): Promise<void> {
-  const loglog = await open();
+  const loglog = await open({
+    authorize: ({ action, path }) => action === 'read' && path.startsWith('public/'),
+  });
   setDefaultBackendFactory(await createBackend(loglog));
   const app = await NestFactory.create(AppModule);
   app.useWebSocketAdapter(new ClusterIoAdapter(app, await createAdapter(loglog)));

@@ -1,8 +1,8 @@
 'use client';
 import { useEffect, useState } from 'react';
+import { createBook, sign } from './actions';
 
-const url = '/v1/stream/guest-book';
-const headers = { 'Content-Type': 'application/json' };
+const url = '/v1/stream/public/guest-book';
 
 export default function GuestBook() {
   const [entries, setEntries] = useState([]);
@@ -11,7 +11,7 @@ export default function GuestBook() {
   useEffect(() => {
     let events;
     let isMounted = true;
-    void fetch(url, { method: 'PUT', headers }).then(() => {
+    void createBook().then(() => {
       if (!isMounted) return;
       setEntries([]);
       setReady(true);
@@ -26,12 +26,6 @@ export default function GuestBook() {
       events?.close();
     };
   }, []);
-
-  async function sign(form) {
-    const body = JSON.stringify({ text: form.get('text') });
-    const response = await fetch(url, { method: 'POST', headers, body });
-    if (!response.ok) alert(await response.text());
-  }
 
   return (
     <main>

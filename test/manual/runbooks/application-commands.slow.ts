@@ -79,7 +79,7 @@ t.test('inspect, repair, back up and restore', async (t) => {
 });
 
 t.test('streams over HTTP, with curl', async (t) => {
-  await using loglog = await open({ temporary: true, handleSignals: false });
+  await using loglog = await open({ temporary: true, handleSignals: false, authorize: () => true });
   const port = await serveHttp(t, loglog.streams.handler());
   const shell = await ManualShell.create(t, await temporaryDirectory(t), (script) =>
     script.replace(':4437', `:${port}`),

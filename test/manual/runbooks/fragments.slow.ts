@@ -82,7 +82,7 @@ t.test('streams and consumer groups', async (t) => {
 });
 
 t.test('the official client of streams', async (t) => {
-  await using loglog = await open({ temporary: true, handleSignals: false });
+  await using loglog = await open({ temporary: true, handleSignals: false, authorize: () => true });
   const port = await serveHttp(t, loglog.streams.handler());
   const code = fragment('streams.md: The official client').replace('4437', String(port));
   t.strictSame(await run(t, code), [0, '']);

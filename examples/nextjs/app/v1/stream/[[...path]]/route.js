@@ -1,7 +1,5 @@
 import { open } from '@loglog/loglog';
 
-async function handle(request) {
-  const { streams } = await open();
-  return streams.fetch(request);
-}
+const authorize = ({ action, path }) => action === 'read' && path.startsWith('public/');
+const handle = async (request) => (await open({ authorize })).streams.fetch(request);
 export { handle as GET, handle as HEAD, handle as PUT, handle as POST, handle as DELETE };
