@@ -50,7 +50,7 @@ async function serveHttp(task: HttpTask, link: ThreadLink): Promise<void> {
     authorize: security.authorize,
     ...(longPollMs !== undefined && { longPollMs }),
   });
-  opened.resolve(streams.handler({ origins: security.origins }));
+  opened.resolve(streams.handler(security.handlerOptions));
   done();
 
   if (!stopping.aborted) await once(stopping, 'abort');

@@ -62,7 +62,10 @@ function parseThreads(text: string): number {
 }
 
 export function streamsOriginsOption(): Option {
-  return new Option('--streams-origins <origin,...>', 'web origins allowed to use --streams (CORS)')
+  return new Option(
+    '--streams-origins <origin,...>',
+    'other web origins allowed to use --streams (CORS)',
+  )
     .argParser((list) => parseOrigins(list, { allowsAny: true }))
     .helpGroup('Streams:');
 }
@@ -102,7 +105,7 @@ export async function serveStreams(
     authorize: security.authorize,
     ...(longPoll !== undefined && { longPollMs: longPoll }),
   });
-  const handling = opening.then((streams) => streams.handler({ origins: security.origins }));
+  const handling = opening.then((streams) => streams.handler(security.handlerOptions));
   const server = security.createServer(deferredHandler(handling));
   const listening = listen(server, at, options.logger);
   const [streams, bound] = await Promise.all([opening, listening, handling]);

@@ -27,7 +27,7 @@ export interface StreamsSecurity {
   /** For `Streams.open`. */
   readonly authorize: (asked: StreamRequest) => boolean | Promise<boolean>;
   /** For `Streams.handler`. */
-  readonly origins: readonly string[];
+  readonly handlerOptions: { readonly origins?: readonly string[] };
   createServer(onRequest: RequestListener): Server;
 }
 
@@ -45,7 +45,7 @@ export async function openStreamsSecurity(
   address: string,
   options: StreamsSecurityOptions,
   logger: Logger,
-  origins: readonly string[] = ['*'],
+  listed?: readonly string[],
   { usageMemory, onDenied }: Accounting = {},
 ): Promise<StreamsSecurity> {
   checkSecurity(options, [parseHostPort('--streams', address)], false);
@@ -61,10 +61,12 @@ export async function openStreamsSecurity(
   const authorize = authorizeWith(access, (asked, allowed) => quotas.admit(asked, allowed));
   const { access: file, insecure = false } = options;
   const asksNobody = certificates?.content.ca === undefined && file === undefined && !insecure;
+  // Without authentication, `isLocal` narrows the wildcard to local pages.
+  const origins = listed ?? (asksNobody ? ['*'] : undefined);
   return {
-    origins,
+    handlerOptions: origins === undefined ? {} : { origins },
     authorize: (asked) => {
-      if (!asksNobody || isLocal(asked.request, origins)) return authorize(asked);
+      if (!asksNobody || isLocal(asked.request, listed ?? [])) return authorize(asked);
       onDenied?.();
       return false;
     },

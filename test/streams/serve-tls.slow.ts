@@ -86,6 +86,9 @@ t.test('--streams-origins lists the pages that may use the streams', async (t) =
   );
   t.equal((await listed('PUT', 'a', { origin })).status, 201);
   t.equal((await listed('PUT', 'a', { origin: 'http://localhost:4000' })).status, 403);
+  const insecure = connectHttp2(t, await serve(t, '--insecure'), tls);
+  t.equal((await insecure('PUT', 'a', { origin })).status, 403, 'also with --insecure');
+  t.equal((await insecure('PUT', 'a')).status, 201);
   t.match(
     (await new Shell().run(['serve', '--streams-origins=app.example'])).stderr,
     "invalid origin 'app.example'",
