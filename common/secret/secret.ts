@@ -60,11 +60,3 @@ export function fingerprintOf(secret: Buffer): string {
 export function fingerprintsOf(text: string): string[] {
   return parseSecrets(text).map(fingerprintOf);
 }
-
-/**
- * For a message that quotes an invalid setting, which has the secret if two variables were written on one line, or if it was
- * passed as a flag. A path can have 64 digits too, as that of a Docker volume does.
- */
-export function maskSecrets(message: string): string {
-  return message.replace(/(?<=secret[\w-]*=["']?|')[\da-f]{64}(,[\da-f]{64})?/gi, '***');
-}
