@@ -13,7 +13,7 @@ import { drain, failOn } from './failed-groups.js';
 import { all, codeOf } from './simulated-streams.js';
 
 const rights = ['append', 'read'];
-const everyLog = ['_default', 'streams-'];
+const everyLog = ['_default', 'streams-*'];
 const shards = shardNames('orders/eu/', 2);
 const clients = {
   worker: { rights, logs: everyLog },
@@ -21,7 +21,7 @@ const clients = {
   reader: { rights: ['read'], logs: everyLog },
   unsharded: { rights },
   'one-shard': { rights, logs: ['_default', shards[0]] },
-  'only-shards': { rights, logs: ['streams-'] },
+  'only-shards': { rights, logs: ['streams-*'] },
   browser: { rights, streams: ['orders/'] },
 };
 type Name = keyof typeof clients;
@@ -129,7 +129,7 @@ for (const [name, calls] of Object.entries(denials)) {
 
 t.test('a denial names the shard and the remedy', async (t) => {
   await t.rejects(as('one-shard', false, writes.create), {
-    message: new RegExp(`log ${shards[1]}.* add _default and streams- to its 'logs'`),
+    message: new RegExp(`log ${shards[1]}.* add _default and streams-\\* to its 'logs'`),
   });
 });
 
