@@ -239,12 +239,12 @@ export function parseSeconds(text: string): number {
   throw invalid(`seconds must be a number above 0 and at most ${secondsMax}, got '${text}'`);
 }
 
-/** A bare number means seconds, but `retain-age: 90` is usually meant as days. */
+/** A bare number means seconds, but `election-timeout: 500` is usually meant as milliseconds. */
 export function missingUnitWarning(option: Option, text: string): string | undefined {
   if (!option.flags.endsWith('<duration>') || !lacksUnit(text) || Number(text) === 0)
     return undefined;
   const count = text.trim();
-  return `${option.name()} has no unit and is read as ${count} seconds; add one, as in ${count}ms, ${count}s or ${count}d`;
+  return `${option.name()} has no unit and is read as ${count} seconds; add one, as in ${count}ms or ${count}s`;
 }
 
 export function parseTime(text: string): Date {

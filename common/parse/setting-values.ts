@@ -1,7 +1,7 @@
 /** The values of flags and environment variables. These functions throw CONFIG_INVALID. */
 import { LogLogError } from '../../proto/errors.js';
 import { invalidAddress, splitAddress, splitList } from './address.js';
-import { parseDurationMs } from './duration.js';
+import { lacksUnit, parseDurationMs } from './duration.js';
 import { parseSizeBytes } from './size.js';
 
 export function parseAddresses(text: string): string[] {
@@ -49,9 +49,15 @@ export function parseDurationOrZero(text: string): number {
   throw invalid(`invalid duration '${text}': use 500ms, 5s or 1h30m, at most 24 days`);
 }
 
-/** Milliseconds, without the upper limit of a timer. */
+/** The milliseconds after which data is deleted. It needs a unit, because a bare 7 is usually meant as days. */
 export function parseAge(text: string): number {
   const milliseconds = parseDurationMs(text) ?? 0;
+  if (milliseconds > 0 && lacksUnit(text)) {
+    const count = text.trim();
+    throw invalid(
+      `invalid age '${count}': add a unit, as in ${count}d for days, or ${count}s for the seconds that releases before 0.13.0 assumed`,
+    );
+  }
   if (milliseconds > 0) return milliseconds;
   throw invalid(`invalid age '${text}': use a positive duration such as 90s, 15m, 12h, 30d or 2w`);
 }

@@ -44,7 +44,7 @@ t.test('a duration without a unit is in seconds', async (t) => {
 t.test('an age may be longer than a timer can wait', async (t) => {
   t.equal(parseAge('30d'), 2_592_000_000);
   t.equal(parseAge('12h'), 43_200_000);
-  t.equal(parseAge('90'), 90_000);
+  t.throws(() => parseAge(' 90 '), { code: 'CONFIG_INVALID', message: /add a unit.* 90d .* 90s / });
   for (const text of ['', '0', '-1d', '1y', '999999999999d']) {
     t.throws(() => parseAge(text), { code: 'CONFIG_INVALID' }, `'${text}'`);
   }
