@@ -1,15 +1,16 @@
 #!/usr/bin/env node
 /** The entry point of the command line. It registers the commands, which are in commands/ and serve/. */
 import { Command, CommanderError } from 'commander';
+import { checkSpelling, credentialSettings } from '../common/parse/setting-names.js';
 import { LogLogError } from '../proto/errors.js';
 import { packageVersion } from '../proto/generated.js';
 import { examples } from './shared/command-options.js';
 import { addDataOption } from './shared/data-option.js';
 import { exitOnSignalsIfFirst } from './shared/first-process.js';
 import { addIdentityOptions } from './shared/identity-options.js';
-import { exitCodeOf, exitCodes, printLines, reportError, warn } from './shared/output.js';
+import { exitCodeOf, exitCodes, printLines, reportError } from './shared/output.js';
 import { tuneV8 } from './shared/v8.js';
-import { clientSettings, unknownVariables, unsetBlankVariables } from './shared/variables.js';
+import { unsetBlankVariables } from './shared/variables.js';
 
 type Loader = readonly [name: string, load: () => Promise<Command>];
 
@@ -81,7 +82,7 @@ async function createProgram([name = '']: readonly string[] = []): Promise<Comma
     .helpOption('-h, --help', 'show this help')
     .commandsGroup('Other commands:')
     .helpCommand('help [command]', 'show help for a command')
-    .hook('preAction', (_program, command) => warnOfMisspelledVariables(command))
+    .hook('preAction', (_program, command) => checkVariables(command))
     .exitOverride()
     // main() reports errors, all in one form.
     .configureOutput({ outputError: () => undefined, writeOut: (text) => helpTexts.push(text) })
@@ -106,18 +107,21 @@ async function createProgram([name = '']: readonly string[] = []): Promise<Comma
   return program;
 }
 
-/** For client commands, which would otherwise fall back to another cluster or identity silently. */
-async function warnOfMisspelledVariables(command: Command): Promise<void> {
-  if (!command.options.some(({ long }) => long === '--cluster')) return;
-  const misspelled = (settings: readonly string[]) =>
-    unknownVariables(process.env, settings).filter(({ similar }) =>
-      similar.some((name) => clientSettings.includes(name)),
-    );
-  if (misspelled(clientSettings).length === 0) return;
-  // The variables of `serve` are not typos. Loading it is slow, so this check comes second.
-  const { options } = (await import('./serve/serve.js')).serveCommand();
-  const settings = [...clientSettings, ...options.map((option) => option.name())];
-  for (const { warning } of misspelled(settings)) warn(warning);
+/** With a misspelled variable, a command would fall back to another cluster, directory or identity. `serve` checks its own. */
+function checkVariables(command: Command): void {
+  const optionOf = (name: string) => command.options.find((option) => option.name() === name);
+  const valueOf = (name: string): unknown => {
+    const key = optionOf(name)?.attributeName() ?? name;
+    return command.getOptionValueSource(key) === 'default'
+      ? undefined
+      : command.getOptionValue(key);
+  };
+  const isClient = optionOf('cluster') !== undefined;
+  if (!isClient && command.name() !== 'restore') return;
+  const hasTarget = (valueOf('cluster') ?? valueOf('data')) !== undefined;
+  const target = isClient ? ['cluster', 'data', 'peers'] : ['data'];
+  const identity = isClient ? credentialSettings : ['id', 'cluster-name'];
+  checkSpelling(process.env, [...(hasTarget ? [] : target), ...identity], valueOf);
 }
 
 /** Returns the exit status. */

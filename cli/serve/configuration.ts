@@ -7,12 +7,13 @@ import { Option } from 'commander';
 import { stringify } from 'yaml';
 import { parseBoolean } from '../../common/parse/boolean.js';
 import { lacksUnit } from '../../common/parse/duration.js';
+import { checkSpelling, variableName } from '../../common/parse/setting-names.js';
 import { LogLogError } from '../../proto/errors.js';
 import { invalid, missingUnitWarning } from '../shared/command-options.js';
 import type { Setting } from './configuration-file.js';
 import { readConfigurationFile } from './configuration-file.js';
 import { parsePath } from '../../common/paths.js';
-import { clientSettings, unknownVariables, variableName } from '../shared/variables.js';
+import { unknownVariables } from '../shared/variables.js';
 import { isTlsPath } from '../../common/tls-values.js';
 
 /** Options of a command by the names that a call has for them; one that is an object has options inside. */
@@ -47,7 +48,7 @@ export class Configuration {
 
   /**
    * Adds the variables and the file to what the command line says. Every value is validated, even an
-   * overridden one. Throws CONFIG_INVALID, also if one of `required` is missing.
+   * overridden one. Throws CONFIG_INVALID, also if a variable is misspelled or one of `required` is missing.
    */
   complete(required: readonly string[], variables: NodeJS.ProcessEnv = process.env): void {
     // An empty variable is treated as unset, because that is how container files omit a setting.
@@ -62,20 +63,25 @@ export class Configuration {
       const text = textIn(option);
       this.#add(option, 'config', inFile?.get(option));
       this.#add(option, 'env', text === undefined ? text : { text, from: variableOf(option) });
-      if (required.includes(option.name()) && !this.#settings.has(option)) {
-        throw invalid(
-          `${option.name()} is missing: use --${option.name()}, the variable ${variableOf(option)}, or ` +
-            `the key '${option.name()}' in the configuration file`,
-        );
-      }
+    }
+    const texts = new Map([...this.#settings].map(([option, { text }]) => [option.name(), text]));
+    const names = [...this.options, configOption].map((option) => option.name());
+    checkSpelling(variables, [...names, 'secret', 'secret-file'], (name) =>
+      name === configOption.name() ? path : texts.get(name),
+    );
+    const missing = names.find((name) => required.includes(name) && !texts.has(name));
+    if (missing !== undefined) {
+      throw invalid(
+        `${missing} is missing: use --${missing}, the variable ${variableName(missing)}, or ` +
+          `the key '${missing}' in the configuration file`,
+      );
     }
   }
 
   /** Settings that are valid but probably unintended. Call after `complete`. */
   warnings(variables: NodeJS.ProcessEnv = process.env): string[] {
-    const names = [...this.options, configOption].map((option) => option.name());
-    const warnings = unknownVariables(variables, [...names, ...clientSettings]).map(
-      ({ warning }) => warning,
+    const warnings = unknownVariables(variables).map(
+      (name) => `ignoring unknown environment variable ${name}`,
     );
     for (const [option, { text, from }] of this.#settings) {
       const unitWarning = missingUnitWarning(option, text);

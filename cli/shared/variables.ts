@@ -1,25 +1,12 @@
-/** The LOGLOG_* environment variables: their names, and warnings about misspelled ones. */
+/** The LOGLOG_* environment variables: blank and unknown ones. */
 import { Command, CommanderError } from 'commander';
 import { parseProviderVariable } from '../../common/parse/provider-variables.js';
+import { settingNames, variableName } from '../../common/parse/setting-names.js';
 import { kubernetesVariable } from '../../common/variable-names.js';
 
+export { variableName };
+
 const prefix = 'LOGLOG_';
-
-/** Settings of client commands that can be set through a variable. The secret has no flag, which the process list would show. */
-export const clientSettings = [
-  'cluster',
-  'token',
-  'secret',
-  'secret-file',
-  'tls-ca',
-  'tls-cert',
-  'tls-key',
-  'tls-server-name',
-];
-
-export function variableName(setting: string): string {
-  return prefix + setting.toUpperCase().replaceAll('-', '_');
-}
 
 /** Container manifests and env files use an empty value to leave a setting unset. */
 export function unsetBlankVariables(variables: NodeJS.ProcessEnv): void {
@@ -28,28 +15,12 @@ export function unsetBlankVariables(variables: NodeJS.ProcessEnv): void {
   }
 }
 
-export interface UnknownVariable {
-  /** The settings that it resembles. */
-  readonly similar: readonly string[];
-  /** Omits the value, which may be a secret. */
-  readonly warning: string;
-}
-
-export function unknownVariables(
-  variables: NodeJS.ProcessEnv,
-  settings: readonly string[],
-): UnknownVariable[] {
-  const known = new Set(settings.map(variableName));
+/** The LOGLOG_* variables that no command reads, except those that Kubernetes injects. */
+export function unknownVariables(variables: NodeJS.ProcessEnv): string[] {
+  const known = new Set(settingNames.map(variableName));
   return Object.keys(variables)
     .filter((name) => name.startsWith(prefix) && !known.has(name) && !kubernetesVariable.test(name))
-    .filter((name) => parseProviderVariable(name) === undefined)
-    .map((name) => {
-      const setting = name.slice(prefix.length).toLowerCase().replaceAll('_', '-');
-      const similar = similarNames(setting, settings);
-      const hint =
-        similar.length === 0 ? '' : `; did you mean ${similar.map(variableName).join(' or ')}?`;
-      return { similar, warning: `ignoring unknown environment variable ${name}${hint}` };
-    });
+    .filter((name) => parseProviderVariable(name) === undefined);
 }
 
 /** Uses Commander's spelling suggestions, which it only exposes through its error message. */

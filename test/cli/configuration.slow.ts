@@ -105,12 +105,12 @@ peers:
   n2: '[::1]:2'
   n3: c:3
 join: [127.0.0.1:1, b:2]
-retain-age: 90
+retain-age: 90s
 streams: false
 `;
   for (const file of [
     yaml,
-    JSON.stringify({ peers, join, 'retain-age': 90, streams: false }),
+    JSON.stringify({ peers, join, 'retain-age': '90s', streams: false }),
     'peers: n1=127.0.0.1:1,n2=[::1]:2,n3=c:3\njoin:\n- 127.0.0.1:1\n- b:2\nretain-age: 90s',
   ]) {
     const { values, flags, lines } = await configured(t, { file });
@@ -263,7 +263,7 @@ t.test('common spellings are accepted, with surrounding whitespace', async (t) =
   await t.rejects(configured(t, { file: '{\n// node\n"id": "n1"\n}' }), /line 2 has a \/\/ /);
 });
 
-t.test('missing units and misspelled variables cause warnings', async (t) => {
+t.test('a timer without a unit and an unknown variable cause warnings', async (t) => {
   const harmless = [
     'PORT',
     'SERVICE_HOST',
@@ -272,15 +272,15 @@ t.test('missing units and misspelled variables cause warnings', async (t) => {
     'TOKEN',
   ];
   const variables = Object.fromEntries(
-    [...harmless, 'RETAIN_AGES'].map((name) => [`LOGLOG_${name}`, '30d']),
+    [...harmless, 'REGION'].map((name) => [`LOGLOG_${name}`, '30d']),
   );
-  const { warnings, lines } = await configured(t, { variables, file: 'retain-age: 90' });
+  const { warnings, lines } = await configured(t, { variables, file: 'scrub-interval: 90' });
   t.equal(warnings.length, 2);
   t.match(warnings, [
-    /LOGLOG_RETAIN_AGES; did you mean LOGLOG_RETAIN_AGE\?/,
-    /:1: retain-age has no unit and is read as 90 seconds/,
+    /unknown environment variable LOGLOG_REGION/,
+    /:1: scrub-interval has no unit and is read as 90 seconds/,
   ]);
-  t.match(lines.join('\n'), /^retain-age: 90s /m);
+  t.match(lines.join('\n'), /^scrub-interval: 90s /m);
 });
 
 t.test('a data directory that 0.1.0 created under a literal ~ stays in use', async (t) => {

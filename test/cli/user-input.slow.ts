@@ -88,12 +88,12 @@ t.test('append stores lines of text, and exact bytes only on request', async (t)
   t.same((await appended('--frame', 'u32', '--file', file)).entries, ['ten bytes!']);
 });
 
-t.test('client commands ignore an empty variable and report a misspelled one', async (t) => {
+t.test('client commands ignore an empty variable and refuse a misspelled one', async (t) => {
   const variables = { LOGLOG_CLUSTR: node.address, LOGLOG_LISTEN: node.address };
   // The missing file ends the command before it connects to the default cluster.
   const args = ['append', '--file', join(directory, 'missing')];
   const { stderr } = await resultOf(new Shell([]).start(args, variables));
-  t.match(stderr, /^warning: .*LOGLOG_CLUSTR; did you mean LOGLOG_CLUSTER\?\nerror: ENOENT/);
+  t.match(stderr, /^error: .*LOGLOG_CLUSTR.*did you mean LOGLOG_CLUSTER\?/);
 });
 
 t.test('peers in another form are rejected with the expected one', async (t) => {

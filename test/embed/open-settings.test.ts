@@ -3,7 +3,12 @@ import type { Option } from 'commander';
 import { Command } from 'commander';
 import t from 'tap';
 import { Configuration, variableOf } from '../../cli/serve/configuration.js';
-import { nodeOptions } from '../../cli/serve/serve-options.js';
+import { nodeOptions, processOptions } from '../../cli/serve/serve-options.js';
+import {
+  credentialSettings,
+  settingNames,
+  variableName,
+} from '../../common/parse/setting-names.js';
 import { nodeOptionsOf } from '../../embed/directory/plan.js';
 import type { OpenOptions } from '../../embed/open-settings.js';
 import { settingsOf } from '../../embed/open-settings.js';
@@ -51,7 +56,13 @@ t.test('variables override options, and choose between a node and a client', asy
       identity: { token: 't', tls: { ca: 'c' } },
     },
   );
-  t.strictSame(backendOf(options, { LOGLOG_CLUSTER: 'a:1', LOGLOG_ID: 'n1' }), { node });
+  t.strictSame(
+    backendOf(
+      {},
+      { LOGLOG_CLUSTER: 'a:1', LOGLOG_ID: 'n1', LOGLOG_DATA: 'data', LOGLOG_TOKEN: 't' },
+    ),
+    { node },
+  );
   t.strictSame(backendOf({ cluster: 'a:1' }, { LOGLOG_ID: 'n1' }), {
     cluster: 'a:1',
     identity: {},
@@ -63,15 +74,22 @@ t.test('variables override options, and choose between a node and a client', asy
 t.test('mistakes are named', async (t) => {
   const { warnings } = settingsOf(
     {},
-    { LOGLOG_PEER: 'secret', LOGLOG_RETAIN_AGE: '90', LOGLOG_SERVICE_HOST: 'a' },
+    { LOGLOG_REGION: 'secret', LOGLOG_LONG_POLL: '90', LOGLOG_SERVICE_HOST: 'a' },
     '/',
   );
   t.strictSame(warnings, [
-    'open ignores the environment variable LOGLOG_PEER',
-    'LOGLOG_RETAIN_AGE has no unit and is read as 90 seconds',
+    'open ignores the environment variable LOGLOG_REGION',
+    'LOGLOG_LONG_POLL has no unit and is read as 90 seconds',
   ]);
   for (const [options, variables, message] of [
     [{}, { LOGLOG_RETAIN_BYTES: 'much' }, /^LOGLOG_RETAIN_BYTES: invalid size/],
+    [{}, { LOGLOG_RETAIN_AGE: '7' }, /^LOGLOG_RETAIN_AGE: .*add a unit/],
+    [{}, { LOGLOG_ARCHIVE_RETAIN_AGE: '7' }, /add a unit/],
+    [{ directory: 'a' }, { LOGLOG_CLUSTER: 'a:1', LOGLOG_ID: 'n1' }, /unset LOGLOG_ID;/],
+    [{}, { LOGLOG_CLUSTER: 'a:1', LOGLOG_LISTEN: '7600' }, /unset LOGLOG_LISTEN;/],
+    [{ token: 't' }, {}, /a token .* no cluster/],
+    [{}, { LOGLOG_TLS_CERT: 'a', LOGLOG_TLS_KEY: 'b' }, /tls .* no cluster/],
+    [{}, { NODE_ENV: 'production' }, /does not create .* set LOGLOG_DATA/],
     [{}, { LOGLOG_CONFIG: 'loglog.yaml' }, /does not read LOGLOG_CONFIG/],
     [{ dir: 'a' }, {}, /open has no option 'dir'/],
     ['./data', {}, /options of open must be an object/],
@@ -84,7 +102,75 @@ t.test('mistakes are named', async (t) => {
     });
 });
 
-t.test('a variable that a byte order mark hides is reported', async (t) => {
-  const { warnings } = settingsOf({}, { '\uFEFFLOGLOG_PEERS': 'n1=a:1' }, '/');
-  t.match(warnings.join(), /variable LOGLOG_PEERS; .* byte order mark/);
+t.test('the list of settings has those of all commands', async (t) => {
+  const { options } = new Configuration(new Command(), nodeOptions, processOptions);
+  const names = [
+    ...options.map((option) => option.name()),
+    'config',
+    'cluster',
+    ...credentialSettings,
+  ];
+  t.same(settingNames, [...new Set(names)].toSorted());
 });
+
+t.test('open and serve refuse a variable that resembles a setting', async (t) => {
+  const serve = (variables: Record<string, string>): void =>
+    new Configuration(new Command(), nodeOptions, processOptions).complete([], variables);
+  for (const [name, meant] of Object.entries({
+    LOGLOG_PEER: 'PEERS',
+    LOGLOG_ACCESS_FILE: 'ACCESS',
+    LOGLOG_ACESS: 'ACCESS',
+    LOGLOG_ARCHIVE_URL: 'ARCHIVE',
+    LOGLOG_ARCHVIE: 'ARCHIVE',
+    LOGLOG_DATA_DIR: 'DATA',
+    LOGLOG_DIRECTORY: 'DATA',
+    LOGLOG_DTAA: 'DATA',
+    LOGLOG_KEEPHISTORY: 'KEEP_HISTORY',
+    LOGLOG_SECRET_PATH: 'SECRET',
+    LOGLOG_TLS_CRT: 'TLS_CERT',
+    loglog_join: 'JOIN',
+    'LOGLOG_PEERS ': 'PEERS',
+  })) {
+    const refusal = { code: 'CONFIG_INVALID', message: `did you mean LOGLOG_${meant}?` };
+    t.throws(() => settingsOf({ directory: 'a' }, { [name]: 'value' }, '/'), refusal, name);
+    t.throws(() => serve({ [name]: 'value' }), refusal, name);
+  }
+  const marked = { '\uFEFFLOGLOG_ID': 'n2' };
+  const refusal = { message: /byte order mark precedes the variable LOGLOG_ID/ };
+  t.throws(() => settingsOf({ id: 'n1' }, marked, '/'), refusal);
+  t.throws(() => serve(marked), refusal);
+});
+
+t.test(
+  'the variables of Kubernetes, of the application and of other commands are allowed',
+  async (t) => {
+    const injected = ['', '_DATA', '_CLUSTER', '_PEERS', '_HTTP', '_ARCHIVE', '_STREAMS'].flatMap(
+      (service) =>
+        [
+          'SERVICE_HOST',
+          'SERVICE_PORT',
+          'SERVICE_PORT_PEERS',
+          'PORT',
+          'PORT_7600_TCP',
+          'PORT_7600_TCP_ADDR',
+        ].map((suffix) => `LOGLOG${service}_${suffix}`),
+    );
+    const own =
+      `URL HOST DIR NAME LOG LEVEL VERSION ENABLED DEBUG STREAM STREAMS_URL HTTP_URL HTTPS DATE PID UID IP DONE
+    PREFIX CLUSTER2 CLUSTER_ID CLUSTER_SIZE TOKEN_TTL SECRET_OLD DATA_SIZE ARCHIVE_BUCKET S3_A_URL`
+        .split(/\s+/)
+        .map((name) => `LOGLOG_${name}`);
+    const variables = Object.fromEntries(
+      [...injected, ...own, '_LOGLOG_PEERS'].map((name) => [name, 'x']),
+    );
+    t.ok('node' in backendOf({}, variables));
+    t.ok('cluster' in backendOf({ cluster: 'a:1' }, { ...variables, LOGLOG_DATA_DIR: 'x' }));
+    const ofClients = { LOGLOG_CLUSTER: 'a:1', LOGLOG_TOKEN: 't', LOGLOG_TLS_SERVER_NAME: 'a' };
+    const configuration = new Configuration(new Command(), nodeOptions, processOptions);
+    t.doesNotThrow(() => configuration.complete([], { ...variables, ...ofClients }));
+    const ofServe = processOptions.map((option) => [variableName(option.name()), '1']);
+    t.ok('node' in backendOf({}, Object.fromEntries(ofServe)));
+    const passedOn = { LOGLOG_DATA_DIR: '/v', LOGLOG_ACCESS_FILE: '/a', LOGLOG_TOKEN: 't' };
+    t.ok('node' in backendOf({ directory: '/v/log', access: '/a' }, passedOn));
+  },
+);
