@@ -21,6 +21,8 @@ RUN ln -s /loglog/dist/cli/main.js /usr/local/bin/loglog \
 
 # The image has this user. As a number, so that Kubernetes can tell that it is not root.
 USER 1000
+# A new node then refuses a data directory that is not on a volume.
+ENV NODE_ENV=production
 ENV LOGLOG_DATA=/var/lib/loglog
 # Each log syncs its own files, and Node.js has only 4 threads for file access by default.
 ENV UV_THREADPOOL_SIZE=16

@@ -1,6 +1,4 @@
 /** What a node reports about itself: metrics, probes and the process part of its status. */
-import { disposableVariable } from '../../common/disposable-data.js';
-import { isOnOverlay } from '../../common/file-system-space.js';
 import { systemClock } from '../../common/system.js';
 import { Volume } from '../../common/volume.js';
 import { packageVersion } from '../../proto/generated.js';
@@ -10,6 +8,7 @@ import { ResourceMonitor } from '../observe/node-resources.js';
 import type { Observer, ObserverOptions } from '../observe/observer.js';
 import { noObserver } from '../observe/observer.js';
 import type { NodeSettings } from '../settings/options.js';
+import { lacksVolume } from './new-node.js';
 import { whenNameResolves } from './own-addresses.js';
 import type { Security } from './security.js';
 
@@ -40,7 +39,12 @@ export async function startMonitoring(
   );
   await resources.refresh();
   resources.exportTo(observer.metrics);
-  const lacksVolume = await checkVolume(settings);
+  const isEphemeral = await lacksVolume(settings);
+  if (isEphemeral)
+    logger.warn(
+      { directory },
+      'the data directory is not on a volume, and is lost when its container is replaced; mount a volume there',
+    );
   return {
     observer,
     resources,
@@ -53,7 +57,7 @@ export async function startMonitoring(
         residentBytes: process.memoryUsage.rss(),
         cpuMicros: user + system,
         peerBytesSent,
-        resources: { ...resources.current, ...(lacksVolume && { lacksVolume }) },
+        resources: { ...resources.current, ...(isEphemeral && { lacksVolume: true }) },
       };
     },
     close() {
@@ -61,17 +65,6 @@ export async function startMonitoring(
       return observer.close();
     },
   };
-}
-
-/** Warns and returns true if the data would be lost with its container. */
-async function checkVolume({ directory, isTemporary, logger }: NodeSettings): Promise<boolean> {
-  if (isTemporary || process.env[disposableVariable] !== undefined) return false;
-  if (!(await isOnOverlay(directory))) return false;
-  logger.warn(
-    { directory },
-    'the data directory is not on a volume, and is lost when its container is replaced; mount a volume there',
-  );
-  return true;
 }
 
 /** Throws ADDRESS_IN_USE or CONFIG_INVALID when it cannot listen. */

@@ -75,7 +75,7 @@ t.test('the settings of the pods exist and are valid', async (t) => {
     configuration.complete(['id', 'data', 'listen', 'peers'], variables);
     const known = configuration.options.map(variableOf);
     const unknown = Object.keys(variables).filter((variable) => !known.includes(variable));
-    t.same(unknown, ['UV_THREADPOOL_SIZE', 'NAMESPACE', 'LOGLOG_CLUSTER', 'JOIN']);
+    t.same(unknown, ['NODE_ENV', 'UV_THREADPOOL_SIZE', 'NAMESPACE', 'LOGLOG_CLUSTER', 'JOIN']);
     const options = configuration.valuesOf(nodeOptions) as unknown as NodeOptions;
     await checkNode({ ...options, directory: t.testdirName });
   }

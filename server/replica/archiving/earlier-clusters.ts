@@ -1,50 +1,60 @@
 /**
- * A cluster that has lost every disk starts empty, with a new cluster ID, and looks healthy. Only its archive shows that
- * the name was used before.
+ * A cluster that has lost every disk would start empty, with a new cluster ID, and look healthy. Only its archive shows
+ * that the name was used before.
  */
-import { asLogLogError } from '../../../proto/errors.js';
-import type { Bucket } from '../../archive/bucket.js';
+import { resolve } from 'node:path';
+import { shellWord } from '../../../common/shell-commands.js';
+import { asLogLogError, LogLogError } from '../../../proto/errors.js';
 import { download, mapConcurrently, retryIfCorrupt } from '../../archive/bucket.js';
 import { ObjectNames } from '../../archive/object-names.js';
+import type { ObjectStore } from '../../archive/object-store.js';
 import { decodeManifest } from '../../log/backup-manifest.js';
-import type { LeaderContext } from './archive-context.js';
+import type { LogSettings } from '../../settings/log-settings.js';
 
-/** Lists the whole archive, so call it only when archiving starts. A failed check does not prevent that. */
-export async function warnOfEarlierClusters(context: LeaderContext, bucket: Bucket): Promise<void> {
-  const { logger } = context.settings;
-  const { clusterName, nodeId } = context.identity;
-  const { url } = bucket.store;
-  const skip = (error: unknown): [] => {
-    const reason = asLogLogError(error).message;
-    logger.info({ url, reason }, 'cannot check the archive for earlier clusters');
-    return [];
-  };
-  const others = await lineagesOfOtherClusters(bucket).catch(skip);
-  const matches = await mapConcurrently(others, ({ manifest, lineage }) =>
-    clusterNameIn(bucket, manifest).then((name) => (name === clusterName ? [lineage] : []), skip),
-  );
-  const lineages = matches.flat();
-  if (lineages.length === 0) return;
-  // Without --lineage, restore lists the candidates with the time of their last entry.
-  const choice = lineages.length === 1 ? ` --lineage ${lineages.join()}` : '';
-  const command = `loglog restore ${url} --all${choice} --data DIRECTORY --id ${nodeId} --cluster-name ${clusterName}`;
-  logger.warn(
-    { command, runbook: 'docs/operations/backup-and-recovery.md#restore-the-cluster' },
-    'this cluster lacks the data of an earlier one with the same name in its archive; if a disk was lost, stop all nodes, move their data aside and restore the archive',
-  );
-}
+type NewNode = Pick<LogSettings, 'id' | 'clusterName' | 'directory'>;
 
-/** Only restorable lineages count. Empty if this cluster has used the location before, as a restored one has. */
-async function lineagesOfOtherClusters({ store, names, signal }: Bucket): Promise<ObjectNames[]> {
+const afresh =
+  'to start with an empty log, set archive (--archive, LOGLOG_ARCHIVE) to a new prefix';
+
+/**
+ * Lists the whole archive. Throws CONFIG_INVALID if it holds a cluster of this name, or one whose name is unreadable,
+ * and UNAVAILABLE if the store fails.
+ */
+export async function checkNoEarlierCluster(store: ObjectStore, node: NewNode): Promise<void> {
+  const { signal } = new AbortController();
   const restorable = (await store.list('', signal)).flatMap(({ name }) => {
     const owner = ObjectNames.of(name);
     return owner?.manifest === name ? [owner] : [];
   });
-  return restorable.some(({ clusterId }) => clusterId === names.clusterId) ? [] : restorable;
+  const damage: string[] = [];
+  const found = await mapConcurrently(restorable, async (names) => {
+    try {
+      const { clusterName } = await retryIfCorrupt(async () =>
+        decodeManifest(await download({ store, names, signal }, names.manifest), names.manifest),
+      );
+      return clusterName === node.clusterName ? [names.lineage] : [];
+    } catch (error) {
+      const { code, message } = asLogLogError(error);
+      if (code === 'UNAVAILABLE') throw error;
+      damage.push(message);
+      return [];
+    }
+  });
+  const lineages = found.flat();
+  if (lineages.length > 0) throw earlierCluster(store.url, lineages, node);
+  if (damage.length === 0) return;
+  const message = `cannot tell whether the archive ${store.url} holds the data of cluster ${node.clusterName}: ${damage[0]}; ${afresh}`;
+  throw new LogLogError('CONFIG_INVALID', message);
 }
 
-function clusterNameIn(bucket: Bucket, manifest: string): Promise<string> {
-  return retryIfCorrupt(
-    async () => decodeManifest(await download(bucket, manifest), manifest).clusterName,
+function earlierCluster(url: string, lineages: readonly number[], node: NewNode): LogLogError {
+  const { id, clusterName, directory } = node;
+  // Without --lineage, restore lists the candidates with the time of their last entry.
+  const choice = lineages.length === 1 ? ` --lineage ${lineages.join()}` : '';
+  const command = `loglog restore ${shellWord(url)}${choice} --data ${shellWord(resolve(directory))} --id ${id} --cluster-name ${clusterName}`;
+  return new LogLogError(
+    'CONFIG_INVALID',
+    `the archive ${url} holds a cluster named ${clusterName}, but ${directory} is empty and no other node has the data; ` +
+      `mount the volume if it is missing; ${afresh}; to recover the data, run this on one node only, and start all nodes: ${command}`,
   );
 }

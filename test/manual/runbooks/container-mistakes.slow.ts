@@ -37,10 +37,24 @@ function running(spec: ContainerSpec, program: string): ContainerSpec {
   return { ...spec, command: ['node', '--input-type=module', '--eval', source] };
 }
 
-t.test('a forgotten volume is reported, unless the data is disposable', options, (t) =>
+t.test('a forgotten volume is refused in production, and otherwise reported', options, (t) =>
   ContainerSite.during(t, {}, async (site) => {
     const writable = { isReadOnly: false, volume: undefined };
-    const forgotten = site.start({ ...single, ...writable });
+    const check = { ...singleServer, command: [...server.command, '--check'] };
+    for (const spec of [single, singleServer, check]) {
+      const refused = site.start({ ...spec, ...writable });
+      t.not(await refused.exited, 0);
+      t.match(refused.output, /new data directory \/var\/lib\/loglog is not on a volume/);
+    }
+    const opens = 'await (await open()).close();';
+    const twice = `process.env.NODE_ENV = ''; ${opens} process.env.NODE_ENV = 'production'; ${opens}`;
+    t.equal(
+      await site.start(running({ ...single, ...writable }, twice)).exited,
+      0,
+      'existing data',
+    );
+
+    const forgotten = site.start(withVariables({ ...single, ...writable }, { NODE_ENV: '' }));
     await forgotten.printed(/not on a volume/);
     t.match(await forgotten.retry('loglog', 'status'), /^note: n1 loses its data .* a volume$/m);
     t.equal(forgotten.warnings.length, 1);
@@ -68,7 +82,8 @@ t.test('a directory that cannot be written names LOGLOG_DATA', options, (t) =>
       ['no volume for serve', unmounted, 'EROFS'],
       ['a check', { ...unmounted, command: [...server.command, '--check'] }, 'EROFS'],
     ] as const) {
-      const container = site.start(spec);
+      // In production, the missing volume is reported first.
+      const container = site.start(withVariables(spec, { NODE_ENV: '' }));
       t.not(await container.exited, 0);
       t.match(container.output, new RegExp(`${code}.*writable volume.*LOGLOG_DATA`), what);
     }
@@ -109,10 +124,14 @@ t.test('SIGTERM ends the first process while it waits', options, (t) =>
       [],
     );
 
-    // The command prints a warning about the variable when it begins.
+    const announce = "process.on('newListener', (name) => setImmediate(console.log, name));";
+    await writeFile(join(site.image, 'app/announce.mjs'), announce);
     const command = ['loglog', 'status', '--timeout', '10m'];
-    const misspelled = withVariables({ ...client, command }, { LOGLOG_TOKN: 'x' });
-    t.equal(await stopped(misspelled, /LOGLOG_TOKN/), 143, 'a command');
+    const waiting = withVariables(
+      { ...client, command },
+      { NODE_OPTIONS: '--import=./announce.mjs' },
+    );
+    t.equal(await stopped(waiting, /SIGTERM/), 143, 'a command');
   }),
 );
 

@@ -50,6 +50,11 @@ t.test('S3', { skip: withoutSeaweed }, async (t) => {
           t.notMatch(output + site.log('n1'), secretKey);
         }
       };
+      // A new cluster would wait for its archive.
+      site.node('n1').flags['archive'] = undefined;
+      await site.start('n1');
+      await site.stop('n1');
+      site.node('n1').flags['archive'] = 's3://created-later';
       process.env['AWS_SECRET_ACCESS_KEY'] = `${secretKey}-wrong`;
       await site.start('n1');
       await using client = await connect(site.node('n1').address);

@@ -1,0 +1,120 @@
+/** Applications that start on empty disks, while their archive holds the data that they had. */
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import type { Test } from 'tap';
+import t from 'tap';
+import { freePorts, HostProcess, until } from '../../support/host-process.js';
+import { loglogProgram } from '../../support/program.js';
+import { S3Proxy } from '../../support/s3-proxy.js';
+import { archiveUrl, s3Variables, startSeaweed, withoutSeaweed } from '../../support/seaweed.js';
+import { temporaryDirectory } from '../../support/temporary.js';
+
+t.setTimeout(300_000);
+
+/** With WRITE, it first writes to three kinds of storage, and waits for the archive. It prints what they hold. */
+const program = `
+  import { setTimeout as sleep } from 'node:timers/promises';
+  import { open } from ${JSON.stringify(import.meta.resolve('../../../index.js'))};
+  const { client, keys } = await open().catch(({ code, message }) => {
+    console.log(code, message);
+    process.exit(2);
+  });
+  const orders = client.log('orders');
+  if (process.env.WRITE) {
+    await keys.set('key', 'value');
+    await client.logs.create('orders');
+    await orders.append('order');
+    for (const log of [client, orders]) {
+      const { end } = await log.end();
+      while (!(await log.status()).nodes.some((node) => node.archive?.archivedOffset >= end)) await sleep(200);
+    }
+  }
+  const found = [(await keys.get('key'))?.value];
+  if (found[0]) for await (const { data } of orders.read()) found.push(data);
+  console.log('found: ' + found.join());`;
+
+type Variables = Record<string, string>;
+
+function start(t: Test, directory: string, variables: Variables): HostProcess {
+  const command = [process.execPath, '--input-type=module', '--eval', program];
+  return new HostProcess(t, directory, command, { LOGLOG_ARCHIVE_INTERVAL: '1s', ...variables });
+}
+
+/** The line that the program has found, or else why it has ended. */
+function outcomeOf(host: HostProcess): Promise<string> {
+  return until('an outcome', () => /^(found:|[A-Z_]+ ).*\n/m.exec(host.output)?.[0].trim());
+}
+
+/** Runs the command at the end of the message in a shell. */
+async function follow(t: Test, directory: string, message: string, variables = {}): Promise<void> {
+  const [command = ''] = /loglog restore .*$/.exec(message) ?? [];
+  const script = `loglog() { "${process.execPath}" "${loglogProgram}" "$@"; }; ${command}`;
+  const shell = new HostProcess(t, directory, ['sh', '-c', script], variables);
+  t.equal(await shell.exited, 0, command, { output: shell.output });
+}
+
+t.test('three nodes with a file archive', async (t) => {
+  const directory = await temporaryDirectory(t);
+  const ids = ['n1', 'n2', 'n3'];
+  const ports = await freePorts(3);
+  const shared = {
+    LOGLOG_ARCHIVE: pathToFileURL(join(directory, 'archive')).href,
+    LOGLOG_PEERS: ids.map((id, index) => `${id}=127.0.0.1:${ports[index]}`).join(),
+  };
+  const startNode = (id: string, more = {}): HostProcess =>
+    start(t, directory, { ...shared, LOGLOG_ID: id, LOGLOG_DATA: `data of ${id}`, ...more });
+  const lose = async (host: HostProcess, id: string): Promise<void> => {
+    await host.kill();
+    await rm(join(directory, `data of ${id}`), { recursive: true });
+  };
+  const [n1, n2, n3] = [startNode('n1', { WRITE: '1' }), startNode('n2'), startNode('n3')];
+  t.equal(await outcomeOf(n1), 'found: value,order');
+  await lose(n3, 'n3');
+  const replaced = startNode('n3');
+  t.equal(await outcomeOf(replaced), 'found: value,order', 'a replaced member is not refused');
+  await Promise.all([lose(n1, 'n1'), lose(n2, 'n2'), lose(replaced, 'n3')]);
+
+  const empty = ids.map((id) => startNode(id));
+  const refused = await Promise.race(empty.map((host) => host.exited.then(() => host)));
+  const message = await outcomeOf(refused);
+  t.match(message, /^CONFIG_INVALID the archive .* holds a cluster named loglog.* new prefix/);
+  await Promise.all(empty.map((host) => host.kill()));
+  t.notMatch(empty.map(({ output }) => output).join(), 'found:');
+
+  await follow(t, directory, message);
+  for (const host of ids.map((id) => startNode(id)))
+    t.equal(await outcomeOf(host), 'found: value,order');
+});
+
+t.test('one node with S3', { skip: withoutSeaweed }, async (t) => {
+  const directory = await temporaryDirectory(t);
+  const proxy = await S3Proxy.start(t, (await startSeaweed(t)).endpoint);
+  const variables = { ...s3Variables(proxy.endpoint), LOGLOG_ARCHIVE: `${archiveUrl}/one` };
+  const first = start(t, directory, { ...variables, WRITE: '1' });
+  t.equal(await outcomeOf(first), 'found: value,order');
+  await first.kill();
+  await rm(join(directory, 'loglog-data'), { recursive: true });
+
+  proxy.fault = () => 'unavailable';
+  const empty = start(t, directory, variables);
+  await until('the wait', () => /waiting for the archive[^]*503/.test(empty.output));
+  proxy.heal();
+  const message = await outcomeOf(empty);
+  t.match(message, /^CONFIG_INVALID the archive/);
+  await empty.exited;
+
+  const flags = '--id n1 --cluster-name loglog --data loglog-data --listen 7600 --check'.split(' ');
+  const check = new HostProcess(
+    t,
+    directory,
+    [process.execPath, loglogProgram, 'serve', ...flags],
+    variables,
+  );
+  t.same([await check.exited, /loglog restore/.test(check.output)], [2, true]);
+
+  const afresh = { ...variables, LOGLOG_ARCHIVE: `${archiveUrl}/two`, LOGLOG_DATA: 'afresh' };
+  t.equal(await outcomeOf(start(t, directory, afresh)), 'found:');
+  await follow(t, directory, message, variables);
+  t.equal(await outcomeOf(start(t, directory, variables)), 'found: value,order');
+});
