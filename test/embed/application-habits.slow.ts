@@ -90,13 +90,36 @@ t.test('a BullMQ sandbox ends with its parent', async (t) => {
   t.equal(await run(t, { 'main.mjs': main, 'job.mjs': job }), 'done\n');
 });
 
-t.test('a relative directory that leads elsewhere after chdir is reported', async (t) => {
+t.test('a relative directory that leads elsewhere after chdir is refused', async (t) => {
   const main = `
     const first = await open();
     process.chdir('other');
-    await (await open()).close();
+    await open().catch(({ code, message }) => console.log(code, message));
+    console.log((await import('node:fs')).readdirSync('.'));
+    console.log(first === (await open({ directory: process.cwd() + '/../loglog-data' })));
+    await first.close();
+    await (await open()).close();`;
+  t.match(
+    await run(t, { 'main.mjs': main }),
+    /^CONFIG_INVALID the working directory has changed.*absolute path\n\[\]\ntrue\n$/,
+  );
+});
+
+t.test('a second call is refused if its safeguard or cluster would have no effect', async (t) => {
+  const main = `
+    const archive = 'file://' + process.cwd() + '/archive';
+    const attempt = (options) => open({ directory: 'loglog-data', ...options }).then(() => 'ok', ({ message }) => /so (.*) would/.exec(message)[1]);
+    const first = await open({ archive });
+    const peers = { n1: '127.0.0.1:1' };
+    const tls = { cert: 'a.pem', key: 'b.pem' };
+    for (const options of [{}, { archive }, { archive: archive + '2' }, { access: 'a.yaml' }, { tls }, { keepHistory: true }, { peers }, { exclusive: true }])
+      console.log(await attempt(options));
+    process.env.LOGLOG_ACCESS = 'loaded-late.yaml';
+    console.log(await attempt({}));
     await first.close();`;
-  t.match(await run(t, { 'main.mjs': main }), /second data directory; pass an absolute path/);
+  t.same((await run(t, { 'main.mjs': main })).trim().split('\n'), [
+    ...['ok', 'ok', 'archive', 'access', 'tls', 'keepHistory', 'peers', 'exclusive', 'access'],
+  ]);
 });
 
 const { logger, warnings } = recordedWarnings();
