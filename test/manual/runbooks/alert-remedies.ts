@@ -211,7 +211,6 @@ const remedies: Readonly<Record<string, Remedy>> = {
   LogLogGroupParked: resolvesFailures('park'),
   LogLogGroupDeadLetters: resolvesFailures('skip'),
 
-  // compat/0.3.0.slow.ts runs the remedies for a cluster that predates 0.4.0.
   async LogLogSpaceHeld(t, metric) {
     const { site, streams } = await startWithStreams(t, { 'segment-bytes': '1MiB' });
     await using client = await connect(site.node('n1').address);
