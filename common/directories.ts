@@ -1,5 +1,5 @@
 /** Creates and resolves directories on a real file system. */
-import { realpathSync } from 'node:fs';
+import { lstatSync, realpathSync } from 'node:fs';
 import { realpath } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
 import { mkdir } from './file-calls.js';
@@ -39,5 +39,23 @@ export function realPathOf(path: string): string {
   } catch {
     const parent = dirname(path);
     return parent === path ? path : join(realPathOf(parent), basename(path));
+  }
+}
+
+/** The nearest parent of `path` that is the data directory of a node. One of the two files alone may be another program's. */
+export function dataDirectoryAbove(path: string): string | undefined {
+  for (let parent = realPathOf(resolve(path)); parent !== dirname(parent);) {
+    parent = dirname(parent);
+    if (hasFile(parent, 'identity') && hasFile(parent, 'hard-state')) return parent;
+  }
+  return undefined;
+}
+
+/** False for a path that cannot be read, whose next use reports why. */
+export function hasFile(directory: string, name: string): boolean {
+  try {
+    return !lstatSync(join(directory, name)).isDirectory();
+  } catch {
+    return false;
   }
 }

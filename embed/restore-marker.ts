@@ -19,7 +19,7 @@ export interface RestoreMarker<Result> {
 }
 
 export async function saveMarker(directory: string, marker: RestoreMarker<unknown>): Promise<void> {
-  await systemDisk.makeDirectory(directory);
+  await systemDisk.makeDirectory(directory, 'private');
   await replaceFile(systemDisk, directory, fileName, [Buffer.from(JSON.stringify(marker))]);
 }
 

@@ -2,6 +2,7 @@
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { basename, join } from 'node:path';
+import { ignoreFileName } from '../../common/private-directory.js';
 import { isDiskFull, StoreDamaged } from '../../machine/failures.js';
 import type { Database } from '../../machine/level/level-database.js';
 import { explainedByDamage, openDatabase } from '../../machine/level/level-database.js';
@@ -68,7 +69,9 @@ export async function withStoredStates<Result>(
 /** The directory stays empty until the first use of the streams. */
 function isUnusedStreamStore(path: string): boolean {
   return (
-    basename(path) === 'streams' && statSync(path).isDirectory() && readdirSync(path).length === 0
+    basename(path) === 'streams' &&
+    statSync(path).isDirectory() &&
+    readdirSync(path).every((name) => name === ignoreFileName)
   );
 }
 

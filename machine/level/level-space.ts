@@ -1,8 +1,8 @@
 /** The disk space that opening a LevelDB takes, and that it frees. */
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { makeDirectories } from '../../common/directories.js';
 import { spaceOf } from '../../common/file-system-space.js';
+import { createStoreDirectory } from '../../common/private-directory.js';
 import { isDiskFull, StoreFailure } from '../failures.js';
 
 /** Beyond copies of the write-ahead log and the manifest. */
@@ -56,7 +56,7 @@ async function sizeOfFiles(directory: string, names: RegExp): Promise<number> {
 
 /** classic-level would create it too and reports any other failure, but mistakes a quota for a missing parent. */
 export async function createDirectory(directory: string): Promise<void> {
-  await makeDirectories(directory).catch((error: unknown) => {
+  await createStoreDirectory(directory).catch((error: unknown) => {
     if (isDiskFull(error)) throw new StoreFailure(error, true);
   });
 }

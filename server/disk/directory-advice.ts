@@ -9,7 +9,7 @@ const remedy = 'mount a writable volume there, or set directory (--data, LOGLOG_
 /** A directory that does not exist has no files whose owner could be wrong. Throws DiskError. */
 export async function makeDataDirectory(disk: Disk, directory: string): Promise<void> {
   try {
-    await disk.makeDirectory(directory);
+    await disk.makeDirectory(directory, 'private');
   } catch (error) {
     const code = error instanceof DiskError ? error.systemCode : '';
     if (code !== 'EROFS' && code !== 'EACCES') throw error;

@@ -26,7 +26,7 @@ export function fencedDisk(disk: Disk): FencedDisk {
   return {
     open: (...file) => run(() => disk.open(...file)),
     list: (directory) => run(() => disk.list(directory)),
-    makeDirectory: (directory) => run(() => disk.makeDirectory(directory)),
+    makeDirectory: (...directory) => run(() => disk.makeDirectory(...directory)),
     rename: (from, to) => run(() => disk.rename(from, to)),
     remove: (path) => run(() => disk.remove(path)),
     removeTree: (directory) => run(() => disk.removeTree(directory)),

@@ -13,6 +13,7 @@ import { readdir, rename, rm, stat, statfs, unlink } from '../../common/file-cal
 import type { FileHandle } from '../../common/file-handle.js';
 import { openHandle } from '../../common/file-handle.js';
 import { spaceOf } from '../../common/file-system-space.js';
+import { makePrivateDirectories } from '../../common/private-directory.js';
 import { systemCodeOf } from '../../common/system-codes.js';
 import type { Volume } from '../../common/volume.js';
 import { lockDirectory } from './system-lock.js';
@@ -66,7 +67,7 @@ export function systemDiskWith(options: SystemDiskOptions): Disk {
     written?.change(from, to, operation) ?? operation();
   return {
     open: (path, mode, unit) => openFile(path, mode, unit ?? 'bytes', options, written),
-    makeDirectory: (directory) => makeDirectory(resolve(directory), options),
+    makeDirectory: (directory, access) => makeDirectory(resolve(directory), access, options),
     rename: (from, to) =>
       change(from, to, async () =>
         attempt(`rename ${from} to ${to}`, renamePatiently(at(from), at(to))),
@@ -102,9 +103,14 @@ function located(path: string, { guard }: SystemDiskOptions): string {
   return guard?.locate(path) ?? path;
 }
 
-async function makeDirectory(path: string, options: SystemDiskOptions): Promise<void> {
+async function makeDirectory(
+  path: string,
+  access: 'private' | undefined,
+  options: SystemDiskOptions,
+): Promise<void> {
   const location = located(path, options);
-  const first = await attempt(`create directory ${path}`, makeDirectories(location));
+  const make = access === 'private' ? makePrivateDirectories : makeDirectories;
+  const first = await attempt(`create directory ${path}`, make(location));
   if (first === undefined) return;
   // On Windows, mkdir may return its path with a namespace prefix.
   const { length } = toNamespacedPath(first);

@@ -15,7 +15,7 @@ export function waitingDisk(disk: Disk, space: DiskSpace): Disk {
       const opened = await (waitsToWrite ? space.retryIfFull(open) : open());
       return file[1] === 'read' ? opened : waitingFile(opened, space, waitsToWrite);
     },
-    makeDirectory: (directory) => space.retryIfFull(() => disk.makeDirectory(directory)),
+    makeDirectory: (...directory) => space.retryIfFull(() => disk.makeDirectory(...directory)),
     rename: (from, to) => space.retryIfFull(() => disk.rename(from, to)),
     remove: (path) => space.retryIfFull(() => disk.remove(path)),
     removeTree: (directory) => space.retryIfFull(() => disk.removeTree(directory)),

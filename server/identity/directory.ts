@@ -7,6 +7,7 @@
  */
 import { join } from 'node:path';
 import type { Clock, RandomSource } from '../../common/clock.js';
+import { ignoreFileName } from '../../common/private-directory.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { Disk } from '../disk/disk.js';
 import { DiskSpace } from '../disk/disk-space.js';
@@ -346,6 +347,7 @@ export async function checkEmpty(
   const stranger = names.find(
     (name) =>
       !known.has(name) &&
+      name !== ignoreFileName &&
       !/^lock\.(sibling|[0-9a-f]{16})$|^socket$|\.unfinished$|^lost\+found$/.test(name),
   );
   if (stranger === undefined) return;

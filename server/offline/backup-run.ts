@@ -47,6 +47,7 @@ export async function runBackup(
   const { disk } = environment;
   const begin = async (): Promise<BackupRun> =>
     new BackupRun(environment, source, await claimBackup(disk, directory, source), observer);
+  await disk.makeDirectory(directory, 'private');
   if (typeof selection === 'string')
     return withBackupLock(disk, directory, source.clusterId, async () =>
       (await begin()).copyAll(directory, selection),

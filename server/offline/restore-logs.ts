@@ -82,7 +82,7 @@ export async function restoreNamedLog(
   const log = selectLog(await storedLogs(environment, source), name, source);
   const enclosing = await enclosingBackup(disk, source);
   if (enclosing !== undefined) observer.onWarning?.(newerLogsWarning(source, enclosing));
-  await disk.makeDirectory(data);
+  await disk.makeDirectory(data, 'private');
   await whileLocked(disk, data, async () => {
     await checkReplicaTarget(disk, data, name, request);
     await addReplica(environment, log, data, observer, request);
@@ -118,6 +118,7 @@ export async function restoreAll(
       return { restored: earlier.restored, omitted: await restoreRest(earlier) };
     });
   } else {
+    await disk.makeDirectory(data, 'private');
     let omitted: readonly string[] = [];
     let isDefaultOnly = false;
     const restored = await restoreLog(environment, source, data, observer, {

@@ -1,7 +1,7 @@
 /** An object store in a directory, which several processes may share. */
 import { randomUUID } from 'node:crypto';
 import { copyFile, mkdir, readdir, rm, stat } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { openHandle, writeSyncedFile } from '../../../common/file-handle.js';
 import { systemClock } from '../../../common/system.js';
 import { DiskError } from '../../disk/disk.js';
@@ -27,7 +27,10 @@ export class FileStore implements ObjectStore {
   readonly url: string;
   readonly directories: NonNullable<ObjectStore['directories']> = {
     create: (prefix, signal) =>
-      this.#call('put', prefix, signal, () => disk.makeDirectory(join(this.#root, prefix))),
+      this.#call('put', prefix, signal, async () => {
+        await this.#createRoot();
+        await disk.makeDirectory(join(this.#root, prefix));
+      }),
     check: (prefix, signal) =>
       this.#call('list', prefix, signal, () => this.#checkDirectory('list', prefix)),
   };
@@ -110,7 +113,7 @@ export class FileStore implements ObjectStore {
     const unfinished = join(this.#root, unfinishedPrefix + randomUUID());
     const path = join(this.#root, name);
     const lineage = ObjectNames.of(name);
-    if (lineage === undefined) await disk.makeDirectory(this.#root);
+    if (lineage === undefined) await this.#createRoot();
     else await this.#checkDirectory('put', lineage.prefix);
     await removeAbandoned(this.#root);
     try {
@@ -123,6 +126,12 @@ export class FileStore implements ObjectStore {
       throw error;
     }
     await disk.syncDirectory(dirname(path));
+  }
+
+  /** The root of a named log is protected by the archive around it, which the nodes of several users may share. */
+  async #createRoot(): Promise<void> {
+    if (await isInArchive(this.#root)) await disk.makeDirectory(this.#root);
+    else await disk.makeDirectory(this.#root, 'private');
   }
 
   async #checkDirectory(operation: StoreOperation, prefix: string): Promise<void> {
@@ -161,6 +170,13 @@ export class FileStore implements ObjectStore {
       pending = undefined;
     }
   }
+}
+
+/** Whether the path is `logs/NAME` below a directory with the lineages of a default log. */
+async function isInArchive(path: string): Promise<boolean> {
+  if (basename(dirname(path)) !== 'logs') return false;
+  const names = await disk.list(dirname(dirname(path))).catch(() => []);
+  return names.some((name) => ObjectNames.of(`${name}/0/`) !== undefined);
 }
 
 /** Fails if the parent is missing. */
