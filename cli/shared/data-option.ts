@@ -1,9 +1,10 @@
 /** `--data`: a command talks to the application of a data directory, in place of a cluster. */
-import { existsSync } from 'node:fs';
+import { accessSync, existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import type { Command } from 'commander';
 import { Option } from 'commander';
 import { parsePath } from '../../common/paths.js';
+import { systemCodeOf } from '../../common/system-codes.js';
 import { LogLogError } from '../../proto/errors.js';
 import { setNamedTarget } from './suggested-command.js';
 
@@ -32,8 +33,8 @@ export function addDataOption(command: Command, path = command.name()): void {
 }
 
 /**
- * The order is a flag, LOGLOG_CLUSTER, LOGLOG_DATA, a running application in ./loglog-data, the dev cluster, and a stopped
- * application in ./loglog-data. target.ts completes the choice if the directory has no running application.
+ * The order is a flag, LOGLOG_CLUSTER, LOGLOG_DATA, ./loglog-data and the dev cluster. target.ts completes the choice if the
+ * directory has no running application.
  */
 async function chooseTarget(command: Command): Promise<void> {
   const source = command.getOptionValueSource('cluster');
@@ -55,5 +56,15 @@ async function chooseTarget(command: Command): Promise<void> {
     if ((await absenceIn(directory)) === undefined)
       return void command.setOptionValue('data', directory);
   }
-  if (existsSync(join(directory, 'identity'))) command.setOptionValue('stoppedData', directory);
+  if (mayHaveNode(directory)) command.setOptionValue('stoppedData', directory);
+}
+
+/** The private directory of another user must not pass for a missing one. */
+function mayHaveNode(directory: string): boolean {
+  try {
+    accessSync(join(directory, 'identity'));
+    return true;
+  } catch (error) {
+    return systemCodeOf(error) === 'EACCES' && existsSync(directory);
+  }
 }

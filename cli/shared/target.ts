@@ -1,6 +1,6 @@
 /** Connects a command to its target: a cluster, a running application, or the data directory of a stopped one. */
 import { existsSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { basename, join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from '../../client/connect.js';
 import { printable } from '../../common/printable.js';
@@ -9,7 +9,6 @@ import type { Client } from '../../index.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { IdentityOptions } from './identity-options.js';
 import { identityOf } from './identity-options.js';
-import { warn } from './output.js';
 import { RefusalWatch } from './refusal.js';
 import { setNamedTarget } from './suggested-command.js';
 
@@ -25,7 +24,7 @@ export interface TargetOptions extends IdentityOptions {
   readonly cluster: readonly string[];
   /** Takes precedence over `cluster`. */
   readonly data?: string | undefined;
-  /** The default directory, if its application is stopped. It is the target unless `cluster` responds. */
+  /** The default directory, if its application is stopped. It is the target, unless `cluster` responds and belongs to it. */
   readonly stoppedData?: string | undefined;
   /** The directory in LOGLOG_DATA, if no other target is named. `cluster` is used only if it belongs to that directory. */
   readonly variableData?: string | undefined;
@@ -56,39 +55,28 @@ export async function targetOf(options: TargetOptions): Promise<Target> {
       cause: error,
     });
   }
-  if (variableData === undefined && stoppedData !== undefined)
-    await noteCluster(client, stoppedData);
-  if (variableData === undefined || (await mayServe(client, variableData))) return { client };
-  await client.close();
-  return attachTo(variableData, options);
+  const directory = variableData ?? stoppedData;
+  if (directory === undefined) return { client };
+  // The directory may be that of `loglog serve`, whose commands go to the default address.
+  const { belongsTo } = await import('../../embed/directory/served-directory.js');
+  let belongs: boolean | undefined;
+  try {
+    belongs = await belongsTo(client, directory);
+  } finally {
+    if (belongs !== true) await client.close();
+  }
+  if (belongs === true) return { client };
+  if (variableData !== undefined && belongs === false) return attachTo(variableData, options);
+  throw unclearTarget(directory, options);
 }
 
-/** A command can connect more than once. */
-let hasNotedCluster = false;
-
-/** Says that the cluster has taken precedence over a stopped application, unless it serves that directory. */
-async function noteCluster(client: Client, directory: string): Promise<void> {
-  const { belongsTo } = await import('../../embed/directory/served-directory.js');
-  if (hasNotedCluster || (await belongsTo(client, directory).catch(() => undefined)) !== false)
-    return;
-  hasNotedCluster = true;
-  process.stderr.write(
-    'note: using the running cluster; for the stopped application, add --data loglog-data\n',
-  );
-}
-
-/**
- * LOGLOG_DATA also configures `loglog serve`, whose commands go to the default address. Returns false if the cluster there
- * is another one, such as that of `loglog dev`, or if the directory is a copy of a running node's.
- */
-async function mayServe(client: Client, directory: string): Promise<boolean> {
-  const { belongsTo } = await import('../../embed/directory/served-directory.js');
-  const belongs = await belongsTo(client, directory);
-  if (belongs !== undefined) return belongs;
-  warn(
-    `ignoring LOGLOG_DATA, because ${directory} has no node that this user can read; using the cluster at the default address`,
-  );
-  return true;
+function unclearTarget(directory: string, { cluster, variableData }: TargetOptions): LogLogError {
+  const addresses = cluster.join(',');
+  const message =
+    variableData === undefined
+      ? `${directory} is not in use, and another cluster runs at the default address; for that directory, add --data ${basename(directory)}; for the cluster, add --cluster ${addresses} or set LOGLOG_CLUSTER`
+      : `LOGLOG_DATA is ${directory}, which has no node that this user can read; correct the variable, or for the cluster at the default address, add --cluster ${addresses} or set LOGLOG_CLUSTER`;
+  return new LogLogError('CONFIG_INVALID', message);
 }
 
 /** Without `--timeout`, a command that needs the application fails at once if that is not running. */

@@ -40,6 +40,16 @@ t.test('LOGLOG_DATA yields only to the cluster of its own node', async (t) => {
   await cp(at('served/lock'), at('copy/lock'));
   t.equal(await chosenFor('copy'), at('copy'), 'a snapshot of the running node');
   await t.rejects(chosenFor('stopped', false), /no application on this host/);
+  const defaults = { cluster: [listen], opensStopped: true };
+  const work = async (): Promise<string> => listen;
+  await t.rejects(withClient({ ...defaults, variableData: at('mistyped') }, work), {
+    code: 'CONFIG_INVALID',
+    message: /LOGLOG_DATA is .*mistyped, .* add --cluster/,
+  });
+  await t.rejects(withClient({ ...defaults, stoppedData: at('stopped') }, work), {
+    code: 'CONFIG_INVALID',
+  });
+  t.equal(await withClient({ ...defaults, stoppedData: at('served') }, work), listen);
   await using _copy = await open({ ...options, directory: at('copy') });
   const { stderr } = await resultOf(shell.start(['keys', 'get', 'a'], { LOGLOG_DATA: at('copy') }));
   t.match(stderr, `see 'loglog keys list --data ${at('copy')}'`);
