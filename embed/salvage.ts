@@ -10,6 +10,7 @@ import { machineName as streamsMachine } from '../streams/state/stream-command.j
 import { salvageNamedLogs } from './salvage/named-logs.js';
 import type { Salvaged } from './salvage/seeds.js';
 import { checkStores, environment, salvagedFrom, seedOf } from './salvage/seeds.js';
+import type { Warn } from './salvage/shards.js';
 import { isShardStore, salvageShards } from './salvage/shards.js';
 import type { StoredState } from './salvage/stored-state.js';
 import { withStoredStates } from './salvage/stored-state.js';
@@ -20,7 +21,7 @@ export interface SalvageOptions {
   /** The named log of the stores, for a node that does not know their log. */
   readonly log?: string | undefined;
   /** Called for each log that is left out. */
-  readonly onWarning?: (message: string) => void;
+  readonly onWarning?: Warn;
 }
 
 /**
@@ -48,7 +49,7 @@ async function salvageCluster(
   stores: readonly StoredState[],
   data: string,
   cluster: SeededCluster,
-  onWarning: (message: string) => void,
+  onWarning: Warn,
 ): Promise<Salvaged[]> {
   const shardStores = stores.filter(isShardStore);
   const own = stores.filter((store) => !isShardStore(store));

@@ -1,22 +1,29 @@
 /** `loglog backup`: copies the logs of a cluster into a directory, and later what was added since. */
 import { existsSync } from 'node:fs';
-import { join, resolve, sep } from 'node:path';
+import { join } from 'node:path';
 import { Command } from 'commander';
-import { realPathOf } from '../../common/directories.js';
+import { dataDirectoryAbove } from '../../common/directories.js';
 import { formatSize } from '../../common/wording.js';
-import type { BackupSelection, ClusterSource } from '../../server/index.js';
+import { LogLogError } from '../../proto/errors.js';
+import type { BackupOutcome, BackupSelection, ClusterSource } from '../../server/index.js';
 import { logLocation, runBackup } from '../../server/index.js';
 import type { ClusterOptions, JsonOption } from '../shared/command-options.js';
 import {
   clusterOption,
   examples,
+  invalid,
   jsonOption,
-  logOption,
   timeoutOption,
 } from '../shared/command-options.js';
 import { handOver, ownerOf } from '../shared/file-owner.js';
 import type { LogSelection } from '../shared/log-selection.js';
-import { allOption, LogFailures } from '../shared/log-selection.js';
+import {
+  allOption,
+  defaultLog,
+  LogFailures,
+  namedLogOf,
+  selectionOption,
+} from '../shared/log-selection.js';
 import { printLines, warn } from '../shared/output.js';
 import { isWorldReadable, keepPrivate } from '../shared/private-copy.js';
 import { sourceEnvironment } from '../shared/stored-logs.js';
@@ -34,51 +41,63 @@ export function backupCommand(): Command {
     .argument('<directory>', 'empty directory, or an existing backup to update')
     .addOption(jsonOption())
     .addOption(clusterOption())
-    .addOption(logOption())
-    .addOption(allOption('fail if a log may not be read, instead of leaving it out'))
+    .addOption(selectionOption())
+    .addOption(allOption())
     .addOption(timeoutOption('each request', '10s'))
-    .addHelpText('after', examples('loglog backup ./backup', 'loglog backup /backup/shop --all'))
-    .action((directory: string, options: BackupOptions) =>
-      withSource(options, (source) => backUp(source, directory, options)),
-    );
+    .addHelpText(
+      'after',
+      examples('loglog backup ./backup', 'loglog backup /backup/shop --log orders'),
+    )
+    .action(async (directory: string, options: BackupOptions) => {
+      checkOutsideData(directory);
+      await withSource(options, (source) => backUp(source, directory, options));
+    });
+}
+
+function checkOutsideData(backup: string): void {
+  const data = dataDirectoryAbove(backup);
+  if (data === undefined) return;
+  throw invalid(
+    `${backup} is inside the data directory ${data}, and would be lost with it; choose a directory outside it, and move an existing backup there`,
+  );
 }
 
 async function backUp(
   source: ClusterSource,
   backup: string,
-  { log, all, json }: BackupOptions,
+  { log, json }: BackupOptions,
 ): Promise<void> {
   const data = source.site.type === 'cluster' ? undefined : source.site.location;
-  const whole = (all ?? data !== undefined) ? 'all' : 'readable';
-  const selection: BackupSelection = log === undefined ? whole : { log };
-  await prepareLocation(backup, log, data);
+  const selection: BackupSelection =
+    log === undefined ? 'all' : log === defaultLog ? 'default' : { log };
+  await prepareLocation(backup, namedLogOf({ log }), data);
   const outcome = await runBackup(sourceEnvironment, source, backup, selection, {
     async onCopied(name, directory, { from, end, kept }) {
       if (kept !== undefined)
         warn(
           `the previous backup has another history, or entries that the log no longer has; it was moved to ${kept}`,
         );
-      if (!json)
-        await printLines(
-          `backed up to offset ${end} in ${directory}; ${formatSize(end - from)} copied`,
-        );
-      // Without --all, programs parse the output for a cluster as one document.
-      else if (name === undefined || selection !== 'readable')
-        await printLines(JSON.stringify({ log: name, from, end, kept }));
+      await printLines(
+        json
+          ? JSON.stringify({ log: name, from, end, kept })
+          : `backed up to offset ${end} in ${directory}; ${formatSize(end - from)} copied`,
+      );
     },
   });
   await handOver(backup, await ownerOf(join(backup, 'backup')));
-  if (outcome.denied.length > 0)
-    warn(
-      `named logs were not backed up: ${outcome.denied.join(', ')}; this client may not read them, and a complete restore needs them`,
-    );
-  const failures = new LogFailures();
-  // Without --all, programs expect the default log's own error, with its fields.
-  const isPassedOn = selection === 'readable' && outcome.failures.has(undefined);
-  for (const [name, error] of outcome.failures)
-    if (name !== undefined || !isPassedOn) failures.add(name, error);
-  if (isPassedOn) throw outcome.failures.get(undefined);
-  failures.check('back up');
+  checkComplete(outcome);
+}
+
+function checkComplete({ failures, denied }: BackupOutcome): void {
+  // The error of the default log can have fields, such as `firstOffset`.
+  if (failures.size === 1 && failures.has(undefined) && denied.length === 0)
+    throw failures.get(undefined);
+  const all = new LogFailures();
+  for (const [name, error] of failures) all.add(name, error);
+  for (const name of denied)
+    all.add(name, new LogLogError('PERMISSION_DENIED', 'this client may not read it'));
+  const remedy = `let this client read every log, or back up one at a time with --log ${defaultLog} and --log NAME`;
+  all.check('back up', failures.size === 0 ? remedy : undefined);
 }
 
 /** An existing backup keeps its permissions, because another user may copy it to a second site. */
@@ -91,8 +110,6 @@ async function prepareLocation(
   const manifest = directories.map((each) => join(each, 'backup')).find(existsSync);
   await keepPrivate(manifest ?? data, backup);
   if (data === undefined) return;
-  if (realPathOf(resolve(backup)).startsWith(`${data}${sep}`))
-    warn(`${backup} is inside the data directory, and would be lost with it`);
   if (manifest !== undefined && (await isWorldReadable(manifest)) && !(await isWorldReadable(data)))
     warn(`${backup} is readable by all users, unlike the data directory; restrict it with chmod`);
 }

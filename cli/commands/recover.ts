@@ -6,10 +6,12 @@ import { join } from 'node:path';
 import { systemClock, systemRandom } from '../../common/system.js';
 import { findShardStore } from '../../embed/salvage/stored-state.js';
 import { LogLogError } from '../../proto/errors.js';
-import type { Recovered, StorePosition } from '../../server/index.js';
+import type { RecoverableLog, Recovered, StoredLog } from '../../server/index.js';
 import {
   archiveEndIfAhead,
   describeMissing,
+  inspectForRecovery,
+  planRecovery,
   recoverNode,
   recoverReplica,
   selectLog,
@@ -19,10 +21,18 @@ import {
   withStore,
 } from '../../server/index.js';
 import type { JsonOption } from '../shared/command-options.js';
-import { examples, jsonOption, logOption, withinDeadline } from '../shared/command-options.js';
+import { examples, jsonOption, withinDeadline } from '../shared/command-options.js';
 import { handOver, ownerOf } from '../shared/file-owner.js';
 import type { LogSelection } from '../shared/log-selection.js';
-import { adoptionAdvice, allOption, LogFailures } from '../shared/log-selection.js';
+import {
+  adoptionAdvice,
+  allOption,
+  defaultLog,
+  LogFailures,
+  namedLogOf,
+  selectionOption,
+  subjectOf,
+} from '../shared/log-selection.js';
 import { describeError, printLines, warn } from '../shared/output.js';
 import { parsePath } from '../../common/paths.js';
 import { warnOfStreamOffsets } from '../shared/stream-offsets.js';
@@ -48,17 +58,20 @@ export function recoverCommand(): Command {
       'After a permanent loss of quorum, make a stopped node the only member of its cluster. ' +
         'Entries stored only on other nodes are lost, even if they were acknowledged, and those ' +
         "nodes can rejoin only with empty data directories. Use 'loglog survey' to choose the " +
-        'node. Recover only the logs that have lost their quorum.',
+        'node. Named logs on the same nodes as the default log are recovered and adopted with it. If ' +
+        'others depend on other nodes, the command lists them and exits with status 3.',
     )
     .requiredOption('--data <directory>', 'data directory of the surviving node', parsePath)
     .requiredOption('--id <id>', 'id of the surviving node')
     .requiredOption('--accept-loss-of <cluster>', 'cluster name, to confirm that data may be lost')
     .option(
       '--accept-partial',
-      'recover a log that lacks state machines because it is empty or was still being copied',
+      'recover a log that is behind its archive, or lacks state machines because it is empty or was still being copied',
     )
-    .addOption(logOption())
-    .addOption(allOption('the default log and every named log that this node has'))
+    .addOption(selectionOption())
+    .addOption(
+      allOption('recover every replica on this node, also of healthy logs, for you to adopt'),
+    )
     .addOption(jsonOption())
     .addHelpText(
       'after',
@@ -68,91 +81,154 @@ export function recoverCommand(): Command {
       const owner = await ownerOf(join(options.data, 'identity'));
       try {
         await recover(options);
-        if (existsSync(join(options.data, 'streams'))) warnOfStreamOffsets();
+      } catch (error) {
+        throw withSpaceAdvice(error, options.data);
       } finally {
         await handOver(options.data, owner);
       }
     });
 }
 
+interface RecoveredReplica extends Recovered {
+  readonly log: string;
+  readonly key: string;
+}
+
+/** The default log comes last: its voters tell which named logs are lost, also when an interrupted command is repeated. */
 async function recover(options: RecoverCommandOptions): Promise<void> {
   const { data, id, acceptLossOf: clusterName, acceptPartial, log, all, json } = options;
   await access(data);
-  const report = async (recovered: Recovered, name?: string): Promise<void> => {
-    const subject = name === undefined ? clusterName : `log ${name}`;
-    const lines = [...lossLines(recovered), `${id} is the only member of ${subject} now`];
-    await printLines(...(json ? [JSON.stringify({ log: name, ...recovered })] : lines));
-    for (const reason of describeMissing(recovered)) warn(reason);
-    await compareWithArchive(recovered, name);
-  };
-  const advise = (error: unknown): never => {
-    throw withSpaceAdvice(error, data);
-  };
-  if (log === undefined)
-    await report(
-      await recoverNode(environment, data, id, clusterName, { acceptPartial }).catch(advise),
-    );
-  if (log === undefined && !all) return;
-  await whileLocked(systemDisk, data, async () => {
-    const replicas = await storedReplicas(systemDisk, data);
-    const findStore = (logId: string): Promise<StorePosition | undefined> =>
-      findShardStore(data, logId);
-    const given = { id, clusterName, acceptPartial, findStore };
-    const recovered: string[] = [];
-    const recoverOne = async (wanted: string): Promise<void> => {
-      const replica = selectLog(replicas, wanted, data);
-      await report(
-        await recoverReplica(environment, data, replica, given).catch(advise),
-        replica.name,
+  const failures = new LogFailures();
+  const { named, others } = await whileLocked(systemDisk, data, () =>
+    recoverNamedLogs(options, failures),
+  );
+  if (namedLogOf(options) === undefined)
+    await report(await recoverNode(environment, data, id, clusterName, { acceptPartial }), options);
+  for (const each of named) await report(each, options);
+  if (existsSync(join(data, 'streams'))) warnOfStreamOffsets();
+  const [first] = named;
+  if (first !== undefined) {
+    const adopts = log === undefined && !all;
+    if (adopts) {
+      // This loads the state machines, which --help does not need.
+      const { adoptReplicas } = await import('../../embed/restored.js');
+      await adoptReplicas(
+        { data, id, clusterName },
+        named.map(({ key }) => key),
       );
-      recovered.push(replica.name);
-    };
-    const failures = new LogFailures();
-    if (log !== undefined) await recoverOne(log);
-    else for (const { name } of replicas) await failures.attempt(name, () => recoverOne(name));
-    const [first] = recovered;
-    if (!json && first !== undefined) await printLines(adoptionAdvice(all ? '--all' : first));
-    failures.check('recover');
-  });
+    }
+    const next = adopts
+      ? "the named logs are adopted; after adding nodes, replicate them with 'loglog logs rebalance'"
+      : adoptionAdvice(all ? '--all' : first.log);
+    if (!json) await printLines(next);
+  }
+  const remaining = others.length === 0 ? undefined : remainingError(others);
+  failures.check('recover', remaining && `see the warnings above; ${remaining.message}`);
+  if (remaining !== undefined) throw remaining;
+}
+
+function remainingError(names: readonly string[]): LogLogError {
+  const message =
+    `the default log is recovered, but these logs depend on other nodes and were left unchanged: ${names.join(', ')}; ` +
+    "continue, and if 'loglog health' then finds one without a leader, recover or restore it with --log NAME; " +
+    `a script that handles the named logs itself can pass --log ${defaultLog}`;
+  return new LogLogError('UNAVAILABLE', message);
+}
+
+/** First checks that the default log can be recovered, if it is selected. The caller holds the lock. */
+async function recoverNamedLogs(
+  options: RecoverCommandOptions,
+  failures: LogFailures,
+): Promise<{ readonly named: RecoveredReplica[]; readonly others: readonly string[] }> {
+  const { data, id, acceptLossOf: clusterName, acceptPartial, log, all } = options;
+  const replicas = await storedReplicas(systemDisk, data);
+  const wanted = namedLogOf(options);
+  if (wanted !== undefined)
+    return { named: [await recoverOne(selectLog(replicas, wanted, data), options)], others: [] };
+  const root = await inspectForRecovery(environment, data, { id, clusterName, acceptPartial });
+  await compareWithArchive(root, undefined, options);
+  if (log === defaultLog) return { named: [], others: [] };
+  const { lost, others } = planRecovery(id, root, replicas);
+  const named: RecoveredReplica[] = [];
+  for (const replica of all ? replicas : lost) {
+    try {
+      named.push(
+        await recoverOne(all ? selectLog(replicas, replica.name, data) : replica, options),
+      );
+    } catch (error) {
+      if (isDiskFull(error)) throw error;
+      failures.add(replica.name, error);
+    }
+  }
+  const isHeld = (name: string): boolean => replicas.some((replica) => replica.name === name);
+  return { named, others: all ? others.filter((name) => !isHeld(name)) : others };
+}
+
+async function recoverOne(
+  replica: StoredLog,
+  options: RecoverCommandOptions,
+): Promise<RecoveredReplica> {
+  const { data, id, acceptLossOf: clusterName, acceptPartial } = options;
+  const given = {
+    id,
+    clusterName,
+    acceptPartial,
+    findStore: (logId: string) => findShardStore(data, logId),
+  };
+  const { name, location } = replica;
+  await compareWithArchive(await inspectForRecovery(environment, location, given), name, options);
+  return { log: name, ...(await recoverReplica(environment, data, replica, given)) };
+}
+
+async function report(
+  recovered: Recovered | RecoveredReplica,
+  { id, acceptLossOf, json }: RecoverCommandOptions,
+): Promise<void> {
+  const subject = 'log' in recovered ? `log ${recovered.log}` : acceptLossOf;
+  const lines = [...lossLines(recovered), `${id} is the only member of ${subject} now`];
+  await printLines(...(json ? [JSON.stringify(recovered)] : lines));
+  for (const reason of describeMissing(recovered)) warn(reason);
+}
+
+function isDiskFull(error: unknown): error is LogLogError {
+  return error instanceof LogLogError && error.code === 'RESOURCE_EXHAUSTED';
 }
 
 /** A stopped node cannot be trimmed, and it may hold the only copy of the log. */
 function withSpaceAdvice(error: unknown, data: string): unknown {
-  if (!(error instanceof LogLogError) || error.code !== 'RESOURCE_EXHAUSTED') return error;
+  if (!isDiskFull(error)) return error;
   const message =
     `the disk is full (${error.message}); free ${advisedFreeMiB} MiB per log without deleting anything in ${data}, ` +
     'or copy that directory to a larger volume and pass the copy as --data; then repeat this command';
   return new LogLogError(error.code, message, { cause: error });
 }
 
-/** Only warns: the node is usable either way, and recovery leaves the old lineage's objects intact. */
+/** An unreachable archive may be lost with the other nodes, so it does not prevent the recovery, which leaves its objects intact. */
 async function compareWithArchive(
-  { archive, ...log }: Recovered,
+  log: RecoverableLog,
   name: string | undefined,
+  { acceptPartial }: RecoverCommandOptions,
 ): Promise<void> {
-  if (archive === undefined) return;
-  const { url, lineage } = archive;
-  try {
-    const end = await withinDeadline(archiveTimeoutMs, (signal) =>
-      withStore(url, (store) =>
-        archiveEndIfAhead({ store, clock: systemClock, signal }, { ...log, lineage }),
-      ),
-    );
-    if (end === undefined) return;
-    const remedy =
-      name === undefined
-        ? `run 'loglog restore ${url} --lineage ${lineage}' with a new --data`
-        : `move its copy of the log out of logs/, then run 'loglog restore' with --log ${name} --lineage ${lineage}`;
-    warn(
-      `the archive ends at ${end} and has entries that this node lacks` +
-        `; to keep them, do not start this node, and ${remedy}`,
-    );
-  } catch (error) {
+  const { archiveUrl: url, lineage, endOffset } = log;
+  if (url === undefined) return;
+  const end = await withinDeadline(archiveTimeoutMs, (signal) =>
+    withStore(url, (store) => archiveEndIfAhead({ store, clock: systemClock, signal }, log)),
+  ).catch((error: unknown) => {
     warn(
       `cannot compare the log with its archive: ${describeError(error).message}` +
         `; compare the end of the log with that in 'loglog verify ${url} --lineage ${lineage}'`,
     );
-  }
+  });
+  if (end === undefined || acceptPartial) return;
+  const remedy =
+    name === undefined
+      ? `run 'loglog restore ${url} --lineage ${lineage}' with a new --data`
+      : `restore the archive with --log ${name} --lineage ${lineage}`;
+  throw new LogLogError(
+    'CHANGE_REJECTED',
+    `the archive of ${subjectOf(name)} ends at ${end} and has entries that this node lacks, whose log ends at ${endOffset} and is unchanged` +
+      `; to keep them, ${remedy}; to give them up, add --accept-partial`,
+  );
 }
 
 function lossLines({ endOffset, committedOffset, ...log }: Recovered): string[] {

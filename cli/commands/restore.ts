@@ -1,12 +1,9 @@
 /** `loglog restore`: bootstraps a new cluster from a backup or an archive. */
 import { Command } from 'commander';
-import { existsSync } from 'node:fs';
-import { join } from 'node:path';
 import { isUrl } from '../../common/parse/archive-url.js';
 import { parseTimeOrAge } from '../../common/parse/time.js';
 import { parsePath } from '../../common/paths.js';
 import { isShardName } from '../../common/stream-names.js';
-import { loadMarker } from '../../embed/restore-marker.js';
 import { LogLogError } from '../../proto/errors.js';
 import type {
   BackupOrigin,
@@ -14,26 +11,21 @@ import type {
   RestorePoint,
   RestoreRequest,
 } from '../../server/index.js';
-import {
-  backupOrigin,
-  checkName,
-  loadProgress,
-  restoreNamedLog,
-  systemDisk,
-} from '../../server/index.js';
+import { backupOrigin, checkName, restoreNamedLog, systemDisk } from '../../server/index.js';
 import type { JsonOption } from '../shared/command-options.js';
-import {
-  examples,
-  invalid,
-  jsonOption,
-  logOption,
-  parseOffset,
-} from '../shared/command-options.js';
+import { examples, invalid, jsonOption, parseOffset } from '../shared/command-options.js';
 import { handOver } from '../shared/file-owner.js';
 import type { LogSelection } from '../shared/log-selection.js';
-import { adoptionAdvice, allOption, LogFailures, warnOfOmitted } from '../shared/log-selection.js';
+import {
+  adoptionAdvice,
+  allOption,
+  defaultLog,
+  LogFailures,
+  namedLogOf,
+  selectionOption,
+} from '../shared/log-selection.js';
 import { printLines, warn, withProgress } from '../shared/output.js';
-import { sourceEnvironment } from '../shared/stored-logs.js';
+import { logsIn, sourceEnvironment } from '../shared/stored-logs.js';
 import { checkBackupPath, isNamedLog, prepareDestination } from './restore/paths.js';
 import { warnOfStreamOffsets } from '../shared/stream-offsets.js';
 
@@ -41,6 +33,7 @@ interface RestoreCommandOptions extends JsonOption, LogSelection {
   readonly data?: string;
   readonly id?: string;
   readonly clusterName?: string;
+  readonly acceptPartial?: true;
   readonly lineage?: number;
   readonly from?: number;
   readonly until?: { readonly point: RestorePoint; readonly text: string };
@@ -51,8 +44,8 @@ export function restoreCommand(): Command {
     .summary('restore a backup or an archive as a new cluster')
     .description(
       'Restore everything in a backup or an archive into an empty data directory, ready for the application to start. ' +
-        'The source is not modified. With all of --data, --id and --cluster-name, a directory that still has logs/ receives only the default log, ' +
-        'and --all leaves the named logs for you to adopt. With --log, add one named log to the data directory of a stopped node instead.',
+        `The source is not modified. With --log ${defaultLog}, restore only the default log, and keep the named logs in the directory. ` +
+        'With --log NAME, add one named log to the data directory of a stopped node.',
     )
     .argument('<source>', "directory written by 'loglog backup', or archive URL")
     .option(
@@ -76,7 +69,8 @@ export function restoreCommand(): Command {
       parseOffset,
     )
     .option('--lineage <number>', 'lineage to restore, if the archive has several', parseOffset)
-    .addOption(logOption())
+    .option('--accept-partial', 'do without the named logs and stores that cannot be restored')
+    .addOption(selectionOption())
     .addOption(allOption())
     .addOption(jsonOption())
     .addHelpText(
@@ -91,74 +85,78 @@ export function restoreCommand(): Command {
 }
 
 async function restore(source: string, options: RestoreCommandOptions): Promise<void> {
-  const { log, all, json } = options;
-  const namesNode = ![options.data, options.id, options.clusterName].includes(undefined);
-  await checkArguments(source, options, namesNode);
-  const origin = isUrl(source) || namesNode ? undefined : await backupOrigin(systemDisk, source);
+  const { json, acceptPartial } = options;
+  const log = namedLogOf(options);
+  await checkArguments(source, options);
+  const origin =
+    isUrl(source) || log !== undefined ? undefined : await backupOrigin(systemDisk, source);
   const request = requestOf(source, options, origin);
   const owner = await prepareDestination(source, request.data);
   const beforeOpening = (): Promise<void> => handOver(request.data, owner);
   // These load the state machines, which --help does not need.
   const { restoreDirectory } = await import('../../embed/restored.js');
-  const { reportContents, reportLog, reportNode } = await import('./restore/report.js');
-  const adoptsManually = namesNode && (all ?? log !== undefined);
+  const { reportDirectory, reportLog } = await import('./restore/report.js');
   const failures = new LogFailures();
   const observer: RestoreObserver = {
     track: (work) => withProgress('restoring', work),
     onWarning: warn,
     onFailure: (failure) => failures.add(failure.log, failure.error),
-    ...(adoptsManually && { onRestored: (stored, result) => reportLog(options, stored, result) }),
   };
   if (log !== undefined) {
-    await restoreNamedLog(sourceEnvironment, request, log, observer);
+    await restoreNamedLog(sourceEnvironment, request, log, {
+      ...observer,
+      onRestored: (stored, result) => reportLog(options, request, stored, result),
+    });
     await beforeOpening();
     if (!json) await printLines(adoptionAdvice(log));
     if (isShardName(log)) warnOfStreamOffsets();
     return;
   }
-  const namedLogs = namesNode && !all ? await namedLogsFor(request) : 'all';
-  const adopts = !adoptsManually && namedLogs !== 'none';
   const outcome = await restoreDirectory(
     sourceEnvironment,
-    { ...request, namedLogs, adopts, requiresStores: !namesNode, beforeOpening },
+    { ...request, namedLogs: namedLogsOf(options), acceptPartial, beforeOpening },
     observer,
   );
-  const repeat = 'see the warnings above, and repeat the command';
-  if (adopts)
+  if (!acceptPartial)
     failures.check(
       'restore',
-      `${repeat}; to start without those logs, repeat it with --all, --data, --id and --cluster-name, which reports them again but lets the node start`,
+      'see the warnings above, and repeat the command; to start without those logs, repeat it with --accept-partial',
     );
-  const { restored, contents, omitted, isDefaultOnly } = outcome;
-  if (isDefaultOnly) warnOfOmitted(omitted, 'were not restored');
-  if (contents && !namesNode)
-    await reportContents(options, request, restored, contents, origin?.lastTimeMs);
-  else await reportNode(options, request, outcome);
+  await reportDirectory(options, request, outcome, origin?.lastTimeMs);
   // Unless the stores were rebuilt, it is unknown whether there are streams.
-  if (contents?.application?.streams !== 0) warnOfStreamOffsets();
-  failures.check('restore', `${repeat} before starting the node`);
+  if (outcome.contents?.application?.streams !== 0) warnOfStreamOffsets();
 }
 
-async function checkArguments(
-  source: string,
-  options: RestoreCommandOptions,
-  namesNode: boolean,
-): Promise<void> {
-  if (!namesNode && options.log !== undefined)
-    throw invalid('--log requires --data, --id and --cluster-name');
+function namesNode({ data, id, clusterName }: RestoreCommandOptions): boolean {
+  return ![data, id, clusterName].includes(undefined);
+}
+
+/** Scripts for releases before 0.13.0 named a member without replicas to select the default log. They must not replace the others. */
+function namedLogsOf(options: RestoreCommandOptions): NonNullable<RestoreRequest['namedLogs']> {
+  if (options.log === defaultLog) return 'none';
+  return namesNode(options) && !options.all ? 'unless-remote' : 'all';
+}
+
+async function checkArguments(source: string, options: RestoreCommandOptions): Promise<void> {
+  const { log, from, until } = options;
+  if (namedLogOf(options) !== undefined && !namesNode(options))
+    throw invalid('--log with a named log requires --data, --id and --cluster-name');
   for (const flag of ['until', 'from', 'lineage'] as const) {
     if (options[flag] !== undefined && !isUrl(source))
       throw invalid(`--${flag} requires an archive URL (s3:// or file://)`);
   }
-  if ((options.all ?? !namesNode) && (options.from ?? options.until?.point.offset) !== undefined) {
+  const hasOffset = (from ?? until?.point.offset) !== undefined;
+  if (log === undefined && hasOffset && (await logsIn(source)).length > 0) {
     throw invalid(
-      'an offset belongs to one log; to restore all logs, omit --from and give --until as a time; for the default log alone, give --data, --id and --cluster-name without --all',
+      `an offset belongs to one log; to restore all logs, omit --from and give --until as a time; for the default log alone, add --log ${defaultLog}`,
     );
   }
   if (isUrl(source)) return;
-  await checkBackupPath(source, options.log);
-  if (!namesNode && (await isNamedLog(source)))
-    throw invalid(`${source} is one log of a backup; give the top directory of that backup`);
+  await checkBackupPath(source, namedLogOf(options));
+  if (log === undefined && (await isNamedLog(source)))
+    throw invalid(
+      `${source} is one log of a backup; give the top directory of that backup, or add --log ${defaultLog} to make it the default log of a separate cluster`,
+    );
 }
 
 /** The names default as for `open`, which takes those that it is not given from the directory. */
@@ -187,18 +185,6 @@ function requestOf(
     ...(from !== undefined && { from }),
     ...(until && { until: until.point, untilText: until.text }),
   };
-}
-
-/** An offset selects the default log alone. So does a directory `logs` that the operator has kept, whose replicas are newer than the source. */
-async function namedLogsFor({
-  data,
-  from,
-  until,
-}: RestoreRequest): Promise<'none' | 'unless-remote'> {
-  if ((from ?? until?.offset) !== undefined) return 'none';
-  const isResumed =
-    ((await loadMarker(data)) ?? (await loadProgress(systemDisk, data))) !== undefined;
-  return existsSync(join(data, 'logs')) && !isResumed ? 'none' : 'unless-remote';
 }
 
 /** A number is always an offset, never a Unix time or an age in seconds. */

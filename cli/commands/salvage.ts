@@ -4,6 +4,7 @@ import { parsePath } from '../../common/paths.js';
 import { printable } from '../../common/printable.js';
 import type { Salvaged } from '../../embed/salvage.js';
 import { salvage } from '../../embed/salvage.js';
+import { LogLogError } from '../../proto/errors.js';
 import type { JsonOption } from '../shared/command-options.js';
 import { examples, jsonOption, parseBytes, parseLogName } from '../shared/command-options.js';
 import { adoptionAdvice } from '../shared/log-selection.js';
@@ -56,9 +57,22 @@ export function salvageCommand(): Command {
     .action(async (paths: readonly string[], options: SalvageOptions) => {
       const { data, id, clusterName, segmentBytes: segmentBytesMax, log, json } = options;
       const cluster = { id, clusterName, segmentBytesMax };
-      const salvaged = await salvage(paths, data, cluster, { log, onWarning: warn });
-      if (json) return printLines(...salvaged.map((each) => JSON.stringify(each)));
-      await printLines(...salvaged.map(salvagedLine), ...nextSteps(salvaged, options));
+      const omitted: string[] = [];
+      const salvaged = await salvage(paths, data, cluster, {
+        log,
+        onWarning(message, logs = []) {
+          warn(message);
+          omitted.push(...logs);
+        },
+      });
+      await printLines(
+        ...(json
+          ? salvaged.map((each) => JSON.stringify(each))
+          : [...salvaged.map(salvagedLine), ...nextSteps(salvaged, options)]),
+      );
+      if (omitted.length === 0) return;
+      const message = `the new cluster in ${data} can start, but lacks the shards ${omitted.join(', ')}; follow the warnings above, or continue without them`;
+      throw new LogLogError('UNAVAILABLE', message);
     });
 }
 

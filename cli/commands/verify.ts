@@ -11,20 +11,25 @@ import {
   checkMigrated,
   systemDisk,
   verifyAll,
-  verifyByDefault,
+  verifyDefaultLog,
   verifyNamedLog,
 } from '../../server/index.js';
 import type { JsonOption } from '../shared/command-options.js';
 import {
   examples,
   jsonOption,
-  logOption,
   parseOffset,
   timeoutOption,
   withinDeadline,
 } from '../shared/command-options.js';
 import type { LogSelection } from '../shared/log-selection.js';
-import { allOption, LogFailures, warnOfOmitted } from '../shared/log-selection.js';
+import {
+  allOption,
+  defaultLog,
+  namedLogOf,
+  selectionOption,
+  subjectOf,
+} from '../shared/log-selection.js';
 import { describeError, printLines, warn, withProgress } from '../shared/output.js';
 import { sourceEnvironment, warnIfUnfinished } from '../shared/stored-logs.js';
 
@@ -37,13 +42,12 @@ export function verifyCommand(): Command {
   return new Command('verify')
     .summary('check a data directory, a backup or an archive')
     .description(
-      'Verify all segments and checksums in a backup, an archive or the data directory of a ' +
-        'stopped node. Except in a backup, named logs are checked only with --all or --log. ' +
-        'The data is not modified.',
+      'Verify the segments and checksums of every log in a backup, an archive or the data directory ' +
+        'of a stopped node. The data is not modified.',
     )
     .argument('<source>', 'data directory, backup, or archive URL')
     .option('--lineage <number>', 'verify only this lineage of an archive', parseOffset)
-    .addOption(logOption())
+    .addOption(selectionOption())
     .addOption(allOption())
     .addOption(jsonOption())
     .addOption(timeoutOption('the whole command'))
@@ -55,7 +59,7 @@ export function verifyCommand(): Command {
 
 async function verifySelected(
   source: string,
-  { log, all, lineage, json }: VerifyCommandOptions,
+  { log, lineage, json }: VerifyCommandOptions,
   signal: AbortSignal,
 ): Promise<void> {
   if (!isUrl(source)) {
@@ -65,60 +69,35 @@ async function verifySelected(
         '--lineage requires an archive URL (s3:// or file://)',
       );
     await access(source);
-    await warnIfUnfinished(source, log);
+    await warnIfUnfinished(source, namedLogOf({ log }));
   }
   const environment = { ...sourceEnvironment, signal };
   const options: VerifyOptions = { lineage, track: (work) => withProgress('verifying', work) };
-  if (all) {
-    const failures = new LogFailures();
-    for await (const verified of verifyAll(environment, source, options)) {
-      await printLines(...(json ? jsonLines(verified) : textLines(verified)));
-      if (verified.error !== undefined) failures.add(verified.log, verified.error);
-      if (verified.unchecked.length > 0)
-        warn(`named logs on other nodes were not verified: ${verified.unchecked.join(', ')}`);
-    }
-    return failures.check('verify');
-  }
-  const [first, ...named] =
+  const results =
     log === undefined
-      ? await verifyByDefault(environment, source, options)
-      : [await verifyNamedLog(environment, source, log, options)];
-  const verified = withNamedLogs(first, named);
-  await printLines(...(json ? jsonLines(verified) : textLines(verified)));
-  warnOfOmitted(verified.unchecked, 'were not verified');
-  if (verified.error !== undefined) throw verified.error;
+      ? verifyAll(environment, source, options)
+      : log === defaultLog
+        ? [await verifyDefaultLog(environment, source, options)]
+        : [await verifyNamedLog(environment, source, log, options)];
+  const failed: VerifiedLog[] = [];
+  for await (const verified of results) {
+    await printLines(...(json ? jsonLines(verified) : textLines(verified)));
+    if (verified.error !== undefined) failed.push(verified);
+    if (verified.unchecked.length > 0)
+      warn(`named logs on other nodes were not verified: ${verified.unchecked.join(', ')}`);
+  }
+  checkIntact(failed);
 }
 
-/** Without --all, programs parse the output for a backup as one report, so that includes the results of its named logs. */
-function withNamedLogs(root: VerifiedLog, named: readonly VerifiedLog[]): VerifiedLog {
-  if (named.length === 0) return root;
-  const problems = named.flatMap(problemsInBackup);
-  const notes = named.flatMap(({ log, reports }) =>
-    reports.flatMap((report) =>
-      [`${report.entries} entries, end ${report.endOffset}`, ...report.notes].map(
-        (note) => `log ${log}: ${note}`,
-      ),
-    ),
-  );
-  const reports = root.reports.map((report) => ({
-    ...report,
-    ok: report.ok && problems.length === 0,
-    problems: [...report.problems, ...problems],
-    notes: [...report.notes, ...notes],
-  }));
-  return {
-    ...root,
-    reports,
-    error: [root, ...named].find(({ error }) => error !== undefined)?.error,
-  };
-}
-
-function problemsInBackup({ log, reports, error }: VerifiedLog): VerifyReport['problems'] {
-  const directory = `logs/${log}`;
-  const problems = reports.flatMap((report) => report.problems);
-  if (error !== undefined && problems.length === 0)
-    return [{ file: directory, offset: 0, reason: describeError(error).message }];
-  return problems.map((problem) => ({ ...problem, file: `${directory}/${problem.file}` }));
+/** Throws with the code of the first failure. The problems of the others are on standard output. */
+function checkIntact(failed: readonly VerifiedLog[]): void {
+  const [first] = failed;
+  if (first === undefined) return;
+  const { log, error: cause } = first;
+  if ((failed.length === 1 && log === undefined) || !(cause instanceof LogLogError)) throw cause;
+  const subjects = [...new Set(failed.map((each) => subjectOf(each.log)))].join(', ');
+  const message = `could not verify ${subjects}: ${cause.message}; to verify only one log, add --log NAME or --log ${defaultLog}`;
+  throw new LogLogError(cause.code, message, { cause });
 }
 
 /** A log that is missing or could not be read also gets a line, so that not every line is `ok`. */
@@ -135,15 +114,11 @@ function jsonLines({ log, location, reports, unchecked, error }: VerifiedLog): s
   return lines.map((line) => JSON.stringify(line));
 }
 
-function textLines({ log, location, reports, unchecked, error }: VerifiedLog): string[] {
+function textLines({ log, location, reports, error }: VerifiedLog): string[] {
   const title = log === undefined ? location : `${location} (log ${log})`;
-  const verdict =
-    unchecked.length === 0
-      ? 'no problems found'
-      : `no problems found in the default log; named logs were not checked: ${unchecked.join(', ')}`;
   const lines = reports.flatMap((report) => [
     ...reportLines(title, report),
-    ...(report.ok ? [verdict] : []),
+    ...(report.ok ? ['no problems found'] : []),
   ]);
   if (error === undefined || reports.some(({ ok }) => !ok)) return lines;
   return [...lines, printable(`problem: ${title}: ${describeError(error).message}`)];

@@ -2,18 +2,37 @@
 import { Option } from 'commander';
 import type { Client, ListLogsReply } from '../../index.js';
 import { LogLogError } from '../../proto/errors.js';
+import { defaultLog } from '../../server/access/client-rules.js';
+import { parseLogName } from './command-options.js';
 import { describeError, warn } from './output.js';
 
 /** Longer than an election. */
 const quorumTimeoutMs = 5000;
 
 export interface LogSelection {
-  readonly log?: string;
+  /** A log name or `defaultLog`. */
+  readonly log?: string | undefined;
   readonly all?: true;
 }
 
-export const allOption = (what = 'the default log and every named log'): Option =>
+export { defaultLog };
+
+export const selectionOption = (): Option =>
+  new Option('--log <name>', `only this log; ${defaultLog} is the default log`).argParser((text) =>
+    text === defaultLog ? text : parseLogName(text),
+  );
+
+export const allOption = (what = 'every log (the default)'): Option =>
   new Option('--all', what).conflicts('log');
+
+/** The selected log, if it is a named one. */
+export function namedLogOf({ log }: LogSelection): string | undefined {
+  return log === defaultLog ? undefined : log;
+}
+
+export function subjectOf(log: string | undefined): string {
+  return log === undefined ? 'the default log' : `log ${log}`;
+}
 
 export async function listEvenWithoutQuorum(
   { logs }: Client,
@@ -28,11 +47,6 @@ export async function listEvenWithoutQuorum(
   }
 }
 
-/** `what` has happened to them, as in "were not backed up". */
-export function warnOfOmitted(names: readonly string[], what: string): void {
-  if (names.length > 0) warn(`named logs ${what}: ${names.join(', ')}; use --all or --log`);
-}
-
 /** `selection` is a log name or `--all`. */
 export function adoptionAdvice(selection: string): string {
   return `start the node, then run 'loglog logs adopt ${selection} --replace'; for an application with one voter that has used this directory, run that before the start`;
@@ -43,16 +57,8 @@ export class LogFailures {
   readonly #failures = new Map<string, unknown>();
 
   /** `log` is undefined for the default log. */
-  async attempt(log: string | undefined, work: () => Promise<unknown>): Promise<void> {
-    try {
-      await work();
-    } catch (error) {
-      this.add(log, error);
-    }
-  }
-
   add(log: string | undefined, error: unknown): void {
-    const subject = log === undefined ? 'the default log' : `log ${log}`;
+    const subject = subjectOf(log);
     warn(`skipping ${subject}: ${describeError(error).message}`);
     this.#failures.set(subject, error);
   }

@@ -25,7 +25,8 @@ import { checkStore, environment, salvagedFrom, seedOf } from './seeds.js';
 import type { StoredState } from './stored-state.js';
 import { openStoredState, positionOf } from './stored-state.js';
 
-type Warn = (message: string) => void;
+/** `omitted` are the shards that the new cluster lacks for this reason. */
+export type Warn = (message: string, omitted?: readonly string[]) => void;
 
 interface Identified {
   /** The most recent store of each shard, by log name. */
@@ -154,6 +155,7 @@ async function hasReplica(
   if (left === undefined) return false;
   warn(
     `shard ${log} has an intact replica; copy ${left.location} to ${join(target.data, 'logs')}, and run 'loglog recover --all'`,
+    [log],
   );
   return true;
 }
@@ -180,5 +182,6 @@ function warnOfMissing({ prefix, logs }: Route, missing: readonly string[], warn
       'restore those logs, or repeat this command with an empty directory and the stores in streams/shards of the ' +
       'other nodes; to create them empty, adopt the others and run ' +
       quotedCommand('streams shard', [prefix], ['--logs', String(logs.length)]),
+    names,
   );
 }

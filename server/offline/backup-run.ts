@@ -22,8 +22,8 @@ export interface ClusterSource extends Claimant {
   isDenial?(error: unknown): Promise<boolean>;
 }
 
-/** `readable` is `all` without the named logs that the caller has no permission to read. */
-export type BackupSelection = 'all' | 'readable' | { readonly log: string };
+/** Every log, only the default log, or one named log. */
+export type BackupSelection = 'all' | 'default' | { readonly log: string };
 
 export interface BackupObserver {
   onCopied(log: string | undefined, directory: string, update: BackupUpdate): Promise<void>;
@@ -32,7 +32,7 @@ export interface BackupObserver {
 export interface BackupOutcome {
   /** The logs that failed while the run continued with the others. */
   readonly failures: ReadonlyMap<string | undefined, unknown>;
-  /** The logs that `readable` has left out. */
+  /** The named logs that the caller may not read. They are not among the failures. */
   readonly denied: readonly string[];
 }
 
@@ -92,22 +92,22 @@ class BackupRun {
   }
 
   /** The default log comes first, because a restore needs every log in its catalogue. The caller holds the lock. */
-  async copyAll(directory: string, selection: 'all' | 'readable'): Promise<BackupOutcome> {
+  async copyAll(directory: string, selection: 'all' | 'default'): Promise<BackupOutcome> {
     const failures = new Map<string | undefined, unknown>();
     const denied: string[] = [];
     const names = await this.#copyDefaultLog(directory).catch((error: unknown) => {
-      if (error instanceof OtherHistoryError) throw error;
+      if (error instanceof OtherHistoryError || selection === 'default') throw error;
       failures.set(undefined, error);
       // A failed listing must not hide the first failure.
       return this.#source.listLogs().catch(() => []);
     });
-    for (const log of names) {
+    for (const log of selection === 'all' ? names : []) {
       await this.copyNamedLog(directory, log).catch(async (error: unknown) => {
-        if (selection === 'readable' && (await this.#source.isDenial?.(error))) denied.push(log);
+        if (await this.#source.isDenial?.(error)) denied.push(log);
         else failures.set(log, error);
       });
     }
-    if (failures.size === 0) await finishRun(this.#environment.disk, directory);
+    if (failures.size + denied.length === 0) await finishRun(this.#environment.disk, directory);
     return { failures, denied };
   }
 

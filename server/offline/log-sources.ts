@@ -116,7 +116,8 @@ function directoryAt(location: string): LogSource {
       const backup = (await enclosingBackup(disk, location)) ?? location;
       return logsInDirectory(disk, await namedLogsRoot(disk, backup));
     },
-    remedyForMissing: () => "use another copy, or run 'loglog backup' with --all",
+    remedyForMissing: () =>
+      "use another copy, or run 'loglog backup' with a client that may read that log",
     whileUnchanged: ({ disk }, work) => whileLocked(disk, location, work),
     async examine({ disk, signal }, _, track) {
       await checkMigrated(disk, location);

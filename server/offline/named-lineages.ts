@@ -33,7 +33,7 @@ export async function lineageToRestore(
   if (!logs.some(({ hasManifest }) => hasManifest))
     throw new LogLogError('DATA_CORRUPT', `${problem}; use another copy`);
   const { message } = await choiceError(
-    `${problem}; to restore another one, replace --all with --log ${name}`,
+    `${problem}; to restore another one, use --log ${name}`,
     logs,
   );
   throw new LogLogError('DATA_CORRUPT', message);

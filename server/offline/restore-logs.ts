@@ -1,5 +1,4 @@
 /** `loglog restore` for the default log, one named log or all logs of an archive or a backup. */
-import { isUrl } from '../../common/parse/archive-url.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { Disk } from '../disk/disk.js';
 import { HardState } from '../identity/hard-state.js';
@@ -12,7 +11,6 @@ import { coverageOf, describeMissing } from '../log/machine-coverage.js';
 import { latestState } from './archive-restore.js';
 import { chooseLineage, findLineages } from './archived-lineages.js';
 import { enclosingBackup } from './backup-replacement.js';
-import { loadSites } from './backup-sites.js';
 import type {
   LogFailure,
   LogOptions,
@@ -43,12 +41,12 @@ export interface RestoreRequest extends Omit<LogOptions, 'clusterId'> {
   /** `until` as it was typed. */
   readonly untilText?: string;
   /**
-   * Which named logs to restore; `all` by default. With `unless-remote`, they are skipped if the node was a member without
-   * any replica: it may be rewinding only the default log, while the other members still have the named ones. They are also
-   * skipped if a backup from before 0.11.0 lacks one, because those releases backed up and restored the logs one by one.
-   * A `before-OFFSET` directory also yields only the default log, because its named logs may be gone.
+   * Which named logs to restore; `all` by default. `unless-remote` is `all`, but fails if the node was a member without any
+   * replica. Such a request may be meant to rewind only the default log, while the other members have newer named ones.
    */
   readonly namedLogs?: 'all' | 'none' | 'unless-remote';
+  /** Completes the restore although a named log has failed. */
+  readonly acceptPartial?: boolean | undefined;
 }
 
 export interface RestoreObserver {
@@ -64,9 +62,8 @@ export interface RestoreObserver {
 export interface RestoreOutcome {
   /** The result for the default log. */
   readonly restored: RestoreResult;
-  /** The named logs that were not restored: those that failed, or all if `isDefaultOnly`. */
+  /** The named logs that were not restored: those that failed, or all with `namedLogs: 'none'`. */
   readonly omitted: readonly string[];
-  readonly isDefaultOnly?: boolean;
 }
 
 /** Adds an unregistered replica to the directory of a stopped node. */
@@ -120,14 +117,13 @@ export async function restoreAll(
   } else {
     await disk.makeDirectory(data, 'private');
     let omitted: readonly string[] = [];
-    let isDefaultOnly = false;
     const restored = await restoreLog(environment, source, data, observer, {
       ...request,
       completesUpgrade: true,
       async beforeCompletion(state, restored) {
         const { catalogue, lastTerm } = state;
-        isDefaultOnly = await skipsNamedLogs(environment, request, state);
-        if (isDefaultOnly) {
+        if (request.namedLogs === 'unless-remote') checkHeldReplica(request, state);
+        if (request.namedLogs === 'none') {
           omitted = logsInCatalogue(catalogue).map(({ name }) => name);
           return removeProgress(disk, data);
         }
@@ -137,29 +133,20 @@ export async function restoreAll(
         omitted = await restoreRest(progress);
       },
     });
-    outcome = { restored, omitted, isDefaultOnly };
+    outcome = { restored, omitted };
   }
-  if (outcome.omitted.length > 0) return outcome;
+  if (outcome.omitted.length > 0 && given.acceptPartial !== true) return outcome;
   await observer.onWritten?.(outcome.restored);
   await removeProgress(disk, data);
   return outcome;
 }
 
-async function skipsNamedLogs(
-  environment: RestoreEnvironment,
-  { id, namedLogs, source }: RestoreRequest,
-  { catalogue, memberships }: LogState,
-): Promise<boolean> {
-  if (namedLogs !== 'unless-remote') return namedLogs === 'none';
+function checkHeldReplica({ id }: RestoreRequest, { catalogue, memberships }: LogState): void {
   const logs = logsInCatalogue(catalogue);
   const wasMember = memberships.at(-1)?.members.some((member) => member.id === id) === true;
-  if (logs.length === 0) return false;
-  if (wasMember && !logs.some(({ holders }) => holders.includes(id))) return true;
-  if ((await enclosingBackup(environment.disk, source)) !== undefined) return true;
-  // Releases before 0.11.0 record no sites.
-  if (isUrl(source) || (await loadSites(environment.disk, source)) !== undefined) return false;
-  const stored = await storedLogs(environment, source);
-  return logs.some(({ name }) => !stored.some((log) => log.name === name));
+  if (!wasMember || logs.length === 0 || logs.some(({ holders }) => holders.includes(id))) return;
+  const reason = `node ${id} had no replica of a named log, so other nodes may have newer ones; to keep those, repeat the command with --log _default; to replace them, repeat it with --all`;
+  throw new LogLogError('CONFIG_INVALID', reason);
 }
 
 function newerLogsWarning(source: string, enclosing: string): string {
@@ -170,7 +157,6 @@ function commandOf({ source, lineage, until, untilText }: RestoreRequest): strin
   const time = until?.timeMs === undefined ? undefined : new Date(until.timeMs).toISOString();
   return [
     sourceAt(source).canonical(),
-    '--all',
     ...(lineage === undefined ? [] : ['--lineage', lineage]),
     ...(time === undefined ? [] : ['--until', untilText ?? time]),
   ].join(' ');

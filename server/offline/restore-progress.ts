@@ -1,5 +1,5 @@
 /**
- * The file with which `restore --all` resumes. It is written before the first named log is restored, and removed
+ * The file with which `restore` resumes. It is written before the first named log is restored, and removed
  * after the last. Nodes of every release ignore a file with its suffix.
  */
 import { join } from 'node:path';
@@ -32,7 +32,10 @@ export function saveProgress(disk: Disk, data: string, progress: RestoreProgress
 
 /** The envelope checks the version and a checksum. Throws DATA_CORRUPT and FORMAT_UNKNOWN. */
 export async function loadProgress(disk: Disk, data: string): Promise<RestoreProgress | undefined> {
-  return (await readEnvelope(disk, join(data, fileName), format)) as RestoreProgress | undefined;
+  const progress = (await readEnvelope(disk, join(data, fileName), format)) as
+    RestoreProgress | undefined;
+  // Releases before 0.13.0 stored the flag that is now the default.
+  return progress && { ...progress, command: progress.command.replace(/ --all(?= |$)/, '') };
 }
 
 export async function removeProgress(disk: Disk, data: string): Promise<void> {

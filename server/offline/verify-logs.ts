@@ -1,5 +1,4 @@
 /** `loglog verify` for the default log, one named log or all logs of an archive, a backup or a stopped node. */
-import { isUrl } from '../../common/parse/archive-url.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { LogRecord } from '../log/catalogue.js';
 import { enclosingBackup } from './backup-replacement.js';
@@ -21,29 +20,18 @@ export interface VerifiedLog {
   readonly location: string;
   /** One per lineage. None if the log is missing or could not be read. */
   readonly reports: readonly VerifyReport[];
-  /** The named logs that the command leaves out. Empty for a named log. */
+  /** The named logs that are placed on other nodes. Empty for a named log. */
   readonly unchecked: readonly string[];
   /** Undefined only if the log was checked and is intact. */
   readonly error: Error | undefined;
 }
 
-/** What the command checks without flags: the default log and, in a backup, the named logs that it contains. */
-export async function verifyByDefault(
+export async function verifyDefaultLog(
   environment: SourceEnvironment,
   source: string,
   options: VerifyOptions = {},
-): Promise<[root: VerifiedLog, ...named: VerifiedLog[]]> {
-  const examined = await examine(environment, source, options);
-  const listed = examined.flatMap(({ catalogue }) => logsInCatalogue(catalogue));
-  const stored = await logsOfSource(environment, source, listed);
-  const isBackup = !isUrl(source) && examined.every(({ report }) => report.nodeId === null);
-  const named: VerifiedLog[] = [];
-  for (const log of isBackup ? stored : [])
-    named.push(await verifyCopy(environment, source, log, listed, options));
-  const unchecked = namesOf([...listed, ...stored]).filter(
-    (name) => !named.some(({ log }) => log === name),
-  );
-  return [{ ...resultOf(undefined, source, examined), unchecked }, ...named];
+): Promise<VerifiedLog> {
+  return resultOf(undefined, source, await examine(environment, source, options));
 }
 
 /** `wanted` is a name or a key. */

@@ -64,7 +64,7 @@ t.test(
     for (let i = 0; i < 4; i += 1) await client.append('x'.repeat(50_000));
     const target = `--cluster ${cluster.addresses.join()} --timeout 2m`;
     const { stdout, stderr } = await loglog(`backup remote --json ${target}`);
-    t.has(JSON.parse(stdout), { from: 0 }, 'one document');
+    t.match(stdout, /^\{"from":0,"end":\d+\}\n\{"log":"orders","from":0,"end":\d+\}\n$/);
     t.equal(stderr, '');
     t.equal(await modeOf('remote'), 0o700);
     await loglog('restore remote --data from-remote');
@@ -84,7 +84,12 @@ t.test(
 
 t.test('spelling out the defaults restores every log', async (t) => {
   const { stdout, stderr } = await loglog(`restore first --data spelled ${names} --json`);
-  t.same(Object.keys(JSON.parse(stdout) as object), ['endOffset']);
+  const fields = 'endOffset,directory,id,clusterName,time,logs,streams,keys,jobs';
+  t.equal(Object.keys(JSON.parse(stdout) as object).join(), fields);
+  const withAll = await loglog(`restore first --all --data spelled-all ${names} --json`);
+  t.same(JSON.parse(withAll.stdout), { ...JSON.parse(stdout), directory: 'spelled-all' });
+  t.same(await ordersIn('spelled-all'), ['tea']);
+  await t.rejects(loglog('logs adopt --all --replace --data spelled-all'), /omit this command/);
   t.match(stderr, onlyOffsetsWarning);
   t.same(await ordersIn('spelled'), ['tea']);
 
@@ -98,11 +103,12 @@ t.test('a restore that lacks a log fails, and its advice works', async (t) => {
   await copy('first', 'partial');
   await rm(at('partial/logs'), { recursive: true });
   const line = `restore partial --data lacking ${names}`;
-  await t.rejects(loglog(line), /could not restore log orders; .* repeat it with --all/);
+  await t.rejects(loglog(line), /could not restore log orders; .* repeat it with --accept-partial/);
   await t.rejects(ordersIn('lacking'), /restore .* is unfinished/);
   await t.rejects(loglog(`${line} --all`), /could not restore log orders/);
+  t.match((await loglog(`${line} --accept-partial`)).stderr, 'skipping log orders');
   await t.rejects(ordersIn('lacking'), { code: 'UNAVAILABLE' });
-  await t.rejects(loglog(line), /a node has run/);
+  await t.rejects(loglog(line), /has the data of a node/);
 });
 
 t.test(
@@ -112,10 +118,8 @@ t.test(
     await rm(at('earlier/sites'));
     t.match((await loglog(`restore earlier --data whole ${names}`)).stderr, onlyOffsetsWarning);
     await rm(at('earlier/logs'), { recursive: true });
-    t.match(
-      (await loglog(`restore earlier --data stepwise ${names}`)).stderr,
-      'not restored: orders',
-    );
+    await t.rejects(loglog(`restore earlier --data stepwise ${names}`), /--accept-partial/);
+    await loglog(`restore earlier --data stepwise ${names} --accept-partial`);
     await loglog(`restore first --log orders --data stepwise ${names}`);
     await inApplication('stepwise', () => loglog('logs adopt orders --replace --data stepwise'));
     t.same(await ordersIn('stepwise'), ['tea']);
@@ -150,7 +154,6 @@ t.test('a copy in before-OFFSET takes its named logs from the enclosing backup',
   t.match(stderr, 'restored from outer, as of its last run');
   t.has(JSON.parse(stdout), { logs: 2, streams: 2 });
   t.same(await ordersIn('from-kept'), ['jam']);
-  t.match((await loglog(`restore ${kept} --data alone ${names}`)).stderr, 'not restored: orders');
 });
 
 t.test('the logs are restored although a trim has deleted the streams', async (t) => {
@@ -174,7 +177,10 @@ t.test('the logs are restored although a trim has deleted the streams', async (t
     await client.trim((await client.end()).end);
     await t.rejects(loglog(`backup of-trimmed --cluster ${node.address}`), /OFFSET_TRIMMED/);
   }
-  const { stderr } = await loglog(`restore of-trimmed --data rest ${names}`);
+  const line = `restore of-trimmed --data rest ${names}`;
+  await t.rejects(loglog(line), /OFFSET_TRIMMED .* with --accept-partial/);
+  await t.resolves(loglog(`${line} --accept-partial`));
+  const { stderr } = await loglog('restore of-trimmed --data at-once --accept-partial');
   t.match(stderr, 'state machine streams cannot be rebuilt');
   await using node = await Node.start({ ...options, directory: at('rest') });
   await using client = node.client();
@@ -184,10 +190,11 @@ t.test('the logs are restored although a trim has deleted the streams', async (t
 t.test('no restore or recovery undoes an upgrade', async (t) => {
   await loglog(`restore first --all --data all ${names}`);
   await mkdir(at('only-default/logs'), { recursive: true });
-  t.match(
-    (await loglog(`restore first --data only-default ${names}`)).stderr,
-    'not restored: orders',
-  );
+  const line = `restore first --data only-default ${names}`;
+  await t.rejects(loglog(line), /contains logs\/; .* add --log _default/);
+  t.same(await readdir(at('only-default')), ['logs'], 'a directory is not an option');
+  await loglog(`${line} --log _default`);
+  t.same(await readdir(at('only-default/logs')), []);
   await copy('shop', 'recovered');
   await loglog('recover --data recovered --id n1 --accept-loss-of loglog');
   for (const name of ['all', 'only-default', 'recovered'])

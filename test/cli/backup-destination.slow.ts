@@ -1,6 +1,6 @@
 /** `loglog backup` of an application into a directory that is shared, busy or badly chosen. */
 import { execFileSync, spawn } from 'node:child_process';
-import { chmod, mkdir, readdir, rm, stat, writeFile } from 'node:fs/promises';
+import { chmod, mkdir, readdir, rm, stat, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
 import type { LogLog } from '../../index.js';
@@ -34,6 +34,8 @@ async function loglog(line: string): Promise<string> {
   return stderr;
 }
 
+// The operator has prepared these for other users.
+for (const name of ['shop', 'nightly']) await mkdir(join(root, name));
 const [shop] = await Promise.all([start('shop'), start('blog')]);
 
 t.test('a refused run writes no named log', async (t) => {
@@ -70,8 +72,8 @@ t.test('the copies of a private directory are private', async (t) => {
   t.equal(await modeOf('nightly'), 0o755);
   await chmod(join(root, 'shop'), 0o750);
   await loglog('backup copies/private --data shop');
-  t.equal(await modeOf('copies/private'), 0o750);
-  await chmod(join(root, 'copies/private'), 0o700);
+  t.equal(await modeOf('copies/private'), 0o700);
+  t.equal(await modeOf('copies/private/log'), 0o750);
   await loglog('restore copies/private --data staging');
   t.equal(await modeOf('staging'), 0o700);
 });
@@ -85,7 +87,11 @@ t.test('a restored copy adds no named log to the backup of the original', async 
   t.same(await list('nightly/logs'), ['later', 'shop']);
 });
 
-t.test('a backup inside the data directory gets a warning', async (t) => {
-  t.match(await loglog('backup blog/copy --data blog'), 'is inside the data directory');
+t.test('a backup inside a data directory is refused', async (t) => {
+  await symlink(join(root, 'blog/logs'), join(root, 'link'));
+  const before = await list('blog');
+  for (const line of ['blog/copy --data blog', 'blog/a/b --data shop', 'link/copy --data blog'])
+    await t.rejects(loglog(`backup ${line}`), /CONFIG_INVALID .* is inside the data directory/);
+  t.same(await list('blog'), before);
   t.equal(await loglog('backup blog-copy --data blog'), '');
 });

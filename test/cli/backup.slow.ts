@@ -63,8 +63,7 @@ t.test('a running cluster is backed up, again, and restored with the same offset
   }
 
   const command = ['restore', backup, '--data', data, '--id', 'r1', '--cluster-name', 'second'];
-  const [told] = await shell.lines(...command);
-  t.equal(told, `r1 is the only member of second; restored up to offset ${end}`);
+  t.has(await shell.json(...command), { id: 'r1', clusterName: 'second', endOffset: end });
   await t.rejects(restore(backup, data), { code: 'DIRECTORY_NOT_EMPTY' });
   const restored = await serveRestored(t, data);
   t.strictSame(await collect(restored.read()), before);

@@ -134,9 +134,13 @@ t.test(
 t.test('the archive restores the current lineage of every log that exists', async (t) => {
   const cluster = await ProcessCluster.plan(t, 1);
   await offline.output(['verify', `${archive}-copy`, '--log', 'b']);
-  await offline.output(restoreTo(cluster, `${archive}-copy`, '--all'));
-  const client = await startAndAdopt(cluster, () => clientOf(t, cluster), 2, '--all');
-  t.same(await contents(client), { '': '0', a: 'a!', b: 'b+' });
+  t.match(
+    await errorsOf(restoreTo(cluster, `${archive}-copy`, '--until', '500')),
+    /add --log _default/,
+  );
+  await offline.output(restoreTo(cluster, `${archive}-copy`));
+  await cluster.restart('n1');
+  t.same(await contents(await clientOf(t, cluster)), { '': '0', a: 'a!', b: 'b+' });
 });
 
 t.test(
@@ -154,11 +158,10 @@ t.test(
     const verified = await offline.run(['verify', partial, '--all']);
     t.equal(verified.status, 1);
     t.match(verified.stdout.toString(), /problem: .* log a is in the catalogue, but missing/);
-    t.match((await offline.lines('verify', partial)).at(-1), /named logs were not checked: a$/);
     await cp(join(backup, 'logs', 'a'), join(partial, 'logs', 'a'), { recursive: true });
-    t.match((await offline.lines(...restoreTo(cluster, partial, '--all')))[0], /^restored log a /);
+    t.match((await offline.lines(...restoreTo(cluster, partial, '--all')))[1], /named logs: 2$/);
     await offline.output(restoreTo(cluster, backup, '--log', 'gone'));
-    const client = await startAndAdopt(cluster, () => clientOf(t, cluster), 3, '--all');
+    const client = await startAndAdopt(cluster, () => clientOf(t, cluster), 1, '--all');
     t.same(await contents(client), { '': '0', a: 'a', b: 'b', gone: 'gone' });
   },
 );

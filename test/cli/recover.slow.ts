@@ -1,9 +1,11 @@
 import { spawnSync } from 'node:child_process';
 import t from 'tap';
-import { EmbeddedCluster } from '../support/embedded-cluster.js';
+import { Node } from '../../index.js';
+import { collect, textsOf } from '../client/helpers.js';
+import { EmbeddedCluster, until } from '../support/embedded-cluster.js';
 import { loglogProgram } from '../support/program.js';
 import { temporaryDirectory } from '../support/temporary.js';
-import { Printed, Shell } from './shell.js';
+import { linesOf, Printed, Shell } from './shell.js';
 
 t.test(
   'one node of three goes on when the others are lost, and does not mix with them',
@@ -58,6 +60,54 @@ t.test(
     t.same(await shell.lines('tail'), ['everywhere', 'on two nodes', 'after']);
   },
 );
+
+t.test('the named logs are recovered with the default log, or listed', async (t) => {
+  const cluster = await EmbeddedCluster.start(t, 3);
+  const client = await cluster.client();
+  for (const [name, nodes] of Object.entries({ orders: 'n1,n2,n3', own: 'n3', elsewhere: 'n1' })) {
+    await client.logs.create(name, { nodes: nodes.split(',') });
+    const { end } = await client.log(name).append(name);
+    await until('every replica', async () =>
+      (await client.log(name).status()).nodes.every(
+        (node) => node.reachable && node.durableOffset >= end,
+      ),
+    );
+  }
+  await cluster.settled();
+  await client.close();
+  for (const id of cluster.nodes.keys()) await cluster.stopNode(id);
+  const { directory } = cluster.optionsOf('n3');
+  const recover = [
+    'recover',
+    '--data',
+    directory,
+    '--id',
+    'n3',
+    '--accept-loss-of',
+    'test',
+    '--json',
+  ];
+  const shell = new Shell();
+  const { status, stdout, stderr } = await shell.run(recover);
+  t.equal(status, 3);
+  t.match(stderr, /left unchanged: elsewhere; .* --log _default/);
+  t.same(
+    linesOf(stdout).map((line) => JSON.parse(line).log),
+    [undefined, 'orders'],
+  );
+  // This leaves the state of a run that was interrupted before the adoption.
+  await shell.output([...recover, '--log', 'orders']);
+  t.match(await shell.run(recover), { status: 3, stderr: /left unchanged: elsewhere; / });
+  t.equal(linesOf(await shell.output([...recover, '--log', '_default'])).length, 1);
+
+  await using node = await Node.start({ id: 'n3', clusterName: 'test', directory });
+  await using survivor = node.client();
+  for (const name of ['orders', 'own']) {
+    await survivor.log(name).append('after');
+    t.same(textsOf(await collect(survivor.log(name).read())), [name, 'after']);
+  }
+  t.same((await survivor.logs.list()).unregistered, []);
+});
 
 const skip =
   spawnSync('unshare', ['-rm', 'mount', '-t', 'tmpfs', 'tmpfs', '/mnt']).status !== 0 &&

@@ -1,54 +1,70 @@
-/** `loglog verify` without flags checks everything that `loglog backup` has written without flags. */
+/** `loglog verify` without flags checks every log of a backup, a data directory and an archive. */
 import { readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import t from 'tap';
-import { fileHeaderBytes } from '../../server/log/segment.js';
+import { untilArchived } from '../server/archive/archive-processes.js';
 import { EmbeddedCluster } from '../support/embedded-cluster.js';
 import { temporaryDirectory } from '../support/temporary.js';
-import { Shell } from './shell.js';
+import { linesOf, Shell } from './shell.js';
 
-const cluster = await EmbeddedCluster.start(t, 1);
+const root = await temporaryDirectory(t);
+const [backup, archive] = [join(root, 'backup'), join(root, 'archive')];
+const url = pathToFileURL(archive).href;
+const cluster = await EmbeddedCluster.start(t, 1, { archive: url, archiveIntervalMs: 1000 });
 const client = await cluster.client();
-await client.logs.create('orders');
+const { key } = await client.logs.create('orders');
 await client.log('orders').append('an order');
-const backup = join(await temporaryDirectory(t), 'backup');
-const named = join(backup, 'logs', 'orders');
 await new Shell(cluster.addresses).output(['backup', backup]);
+for (const log of [client, client.log('orders')]) await untilArchived(log);
+await client.close();
+await cluster.stopNode('n1');
+const { directory: data } = cluster.optionsOf('n1');
+const named = join(backup, 'logs', 'orders');
 
-async function verify(...flags: string[]) {
-  const { status, stdout, stderr } = await new Shell().run(['verify', backup, ...flags]);
-  return { status, stdout: stdout.toString(), stderr };
+async function verify(source: string, ...flags: string[]) {
+  const { status, stdout, stderr } = await new Shell().run(['verify', source, '--json', ...flags]);
+  const lines = linesOf(stdout).map((line) => JSON.parse(line) as { log?: string; ok: boolean });
+  return { status, stderr, logs: lines.map(({ log = 'default', ok }) => `${log} ${ok}`).join() };
 }
 
-t.test('an intact backup passes without a warning', async (t) => {
-  const { status, stdout, stderr } = await verify();
-  t.strictSame([status, stderr], [0, '']);
-  t.match(stdout, /note: log orders: 1 entries.*\nno problems found\n$/s);
-});
+async function damageOrder(directory: string): Promise<void> {
+  for (const entry of await readdir(directory, { recursive: true, withFileTypes: true })) {
+    if (!entry.isFile()) continue;
+    const path = join(entry.parentPath, entry.name);
+    const bytes = await readFile(path);
+    const position = bytes.indexOf('an order');
+    if (position >= 0) await writeFile(path, bytes.fill(7, position, position + 8));
+  }
+}
 
-t.test('a damaged named log fails, and JSON remains one report', async (t) => {
-  const intact = JSON.parse((await verify('--json')).stdout);
-  const name = (await readdir(join(named, 'log'))).find((each) => each.endsWith('.segment'));
-  const segment = join(named, 'log', name ?? '');
-  await writeFile(segment, (await readFile(segment)).fill(7, fileHeaderBytes, fileHeaderBytes + 9));
-  const text = await verify();
-  t.match(text, { status: 1, stdout: /\nproblem: /, stderr: /DATA_CORRUPT.*orders/ });
-  t.notMatch(text.stdout, 'no problems found');
-  const { status, stdout } = await verify('--json');
-  const report = JSON.parse(stdout);
-  t.equal(status, 1);
-  t.match(report, { ok: false, problems: [{ file: /^logs\/orders\/.*segment$/ }] });
-  t.strictSame(Object.keys(report), Object.keys(intact));
-});
+for (const [kind, source, directory] of [
+  ['a backup', backup, named],
+  ['a data directory', data, join(data, 'logs', key)],
+  ['an archive', url, join(archive, 'logs', 'orders')],
+] as const) {
+  t.test(`a damaged named log fails the check of ${kind}`, async (t) => {
+    t.same(await verify(source), { status: 0, stderr: '', logs: 'default true,orders true' });
+    await damageOrder(directory);
+    const result = await verify(source);
+    t.match(result, {
+      status: 1,
+      stderr: /DATA_CORRUPT.*could not verify log orders.*--log _default/,
+      logs: 'default true,orders false',
+    });
+    t.same(await verify(source, '--all'), result);
+    t.same(await verify(source, '--log', '_default'), {
+      status: 0,
+      stderr: '',
+      logs: 'default true',
+    });
+  });
+}
 
-t.test('a named log that has lost its manifest fails', async (t) => {
+t.test('a named log that has lost its manifest, or is missing, fails', async (t) => {
+  const failure = { status: 1, logs: 'default true,orders false' };
   await rm(join(named, 'backup'));
-  t.equal((await verify()).status, 1);
-});
-
-t.test('a log that the backup has left out is a warning', async (t) => {
+  t.has(await verify(backup), failure);
   await rm(named, { recursive: true });
-  const { status, stdout, stderr } = await verify('--json');
-  t.strictSame([status, JSON.parse(stdout).uncheckedLogs], [0, ['orders']]);
-  t.match(stderr, 'were not verified: orders');
+  t.match(await verify(backup), { ...failure, stderr: 'is in the catalogue, but missing' });
 });

@@ -134,7 +134,7 @@ async function adoptSelected(
   const what = wanted === undefined ? '' : ` of ${wanted}`;
   throw new LogLogError(
     'UNKNOWN_LOG',
-    `no running node has an unregistered replica${what}; see 'loglog logs list'`,
+    `no running node has an unregistered replica${what}; see 'loglog logs list'; omit this command after a 'loglog restore' without --log, which adopts the logs itself`,
   );
 }
 

@@ -1,69 +1,53 @@
-/** What `loglog restore` prints. Programs parse it, so each combination of flags keeps the form that it was released with. */
-import type { RestoredContents, RestoredDirectory } from '../../../embed/restored.js';
+/** What `loglog restore` prints. In JSON, that is one object. */
+import type { RestoredDirectory } from '../../../embed/restored.js';
 import { countedMax } from '../../../embed/restored.js';
 import type { RestoreRequest, RestoreResult, StoredLog } from '../../../server/index.js';
-import { storedReplicas, systemDisk } from '../../../server/index.js';
 import type { JsonOption } from '../../shared/command-options.js';
-import { adoptionAdvice } from '../../shared/log-selection.js';
 import { printResult } from '../../shared/output.js';
 
 export function reportLog(
   options: JsonOption,
+  request: RestoreRequest,
   { name, location }: StoredLog,
   restored: RestoreResult,
 ): Promise<void> {
   return printResult(
     options,
-    { log: name, ...restored },
+    { log: name, ...resultOf(request, restored) },
     `restored log ${name} up to offset ${restored.endOffset}`,
     ...archiveLines(location, restored),
   );
 }
 
-/** The form for a command with `--data`, `--id` and `--cluster-name`. */
-export async function reportNode(
+export function reportDirectory(
   options: JsonOption,
-  { source, data, id, clusterName }: RestoreRequest,
-  { restored, isDefaultOnly, contents }: RestoredDirectory,
-): Promise<void> {
-  const replicas = isDefaultOnly === true || contents ? [] : await storedReplicas(systemDisk, data);
-  await printResult(
-    options,
-    restored,
-    `${id} is the only member of ${clusterName}; restored up to offset ${restored.endOffset}`,
-    ...archiveLines(source, restored),
-    ...(replicas.some((each) => !each.isRegistered) ? [adoptionAdvice('--all')] : []),
-  );
-}
-
-export async function reportContents(
-  options: JsonOption,
-  { source, data, id, clusterName }: RestoreRequest,
-  restored: RestoreResult,
-  contents: RestoredContents,
+  request: RestoreRequest,
+  { restored, contents }: RestoredDirectory,
   backupTimeMs: number | undefined,
 ): Promise<void> {
-  const timeMs = 'lastTimeMs' in restored ? restored.lastTimeMs : backupTimeMs;
-  const time = timeMs === undefined ? undefined : new Date(timeMs).toISOString();
-  const counts = Object.entries({ ...contents.application, 'named logs': contents.logs }).map(
-    ([kind, count]) => `${kind}: ${count === countedMax ? 'at least ' : ''}${count}`,
-  );
-  await printResult(
+  const { source, data, id, clusterName } = request;
+  const result = resultOf(request, restored, backupTimeMs);
+  const counts = Object.entries(
+    contents ? { ...contents.application, 'named logs': contents.logs } : {},
+  ).map(([kind, count]) => `${kind}: ${count === countedMax ? 'at least ' : ''}${count}`);
+  return printResult(
     options,
-    {
-      ...restored,
-      directory: data,
-      id,
-      clusterName,
-      time,
-      logs: contents.logs,
-      ...contents.application,
-    },
-    `restored ${data} as node ${id} of cluster ${clusterName}, as of ${time ?? 'the last backup'}`,
-    counts.join(', '),
+    { ...result, logs: contents?.logs, ...contents?.application },
+    `restored ${data} as node ${id} of cluster ${clusterName}, as of ${result.time ?? 'the last backup'}`,
+    contents ? counts.join(', ') : `only the default log, up to offset ${restored.endOffset}`,
     ...archiveLines(source, restored).slice(1),
     'later changes are undone: deleted keys and sessions are back, and jobs that have finished since run again',
   );
+}
+
+function resultOf(
+  { data, id, clusterName }: RestoreRequest,
+  restored: RestoreResult,
+  backupTimeMs?: number,
+): RestoreResult & Record<'directory' | 'id' | 'clusterName' | 'time', string | undefined> {
+  const timeMs = 'lastTimeMs' in restored ? restored.lastTimeMs : backupTimeMs;
+  const time = timeMs === undefined ? undefined : new Date(timeMs).toISOString();
+  return { ...restored, directory: data, id, clusterName, time };
 }
 
 function archiveLines(url: string, restored: RestoreResult): string[] {

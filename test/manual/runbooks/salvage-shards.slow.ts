@@ -71,7 +71,7 @@ t.test(
       .replace('--data n1/data', 'other/shards/* --data complete');
     t.match(await site.run(complete), `of log ${lostLog} as of offset`);
     const { status, stderr } = await site.attempt(salvage.commands(3));
-    t.equal(status, 0);
+    t.equal(status, 3);
     t.match(stderr, `the streams under 'chats/' in ${lostLog} were not salvaged`);
     for (const step of [2, 4]) salvage.skip(step);
     await startAlone(site);

@@ -72,27 +72,28 @@ t.test(
   },
 );
 
-t.test(
-  'recover warns if the archive is ahead of the survivor',
-  { skip: atQuickSize },
-  async (t) => {
-    const { site } = await start(t, 3);
-    await using client = await connect(site.ids.map((id) => site.node(id).address));
-    await untilArchived(client);
-    await site.healthy();
-    await site.stop('n3');
-    const entries = await appendEntries(client, 2);
-    await untilArchived(client);
-    await site.killAll();
-    const recover = (id: string): string =>
-      `loglog recover --data ${id}/data --id ${id} --accept-loss-of orders`;
-    t.has(await site.attempt(recover('n1')), { status: 0, stderr: '' });
-    const { stderr } = await site.attempt(recover('n3'));
-    t.same(await drill(site, /run '(loglog restore .*)'/.exec(stderr)?.[1] ?? 'false'), entries);
-    await site.run('rm -r archive; touch archive');
-    t.match(await site.attempt(recover('n2')), { status: 0, stderr: /cannot compare .*ENOTDIR/ });
-  },
-);
+t.test('recover changes nothing if the archive is ahead of the survivor', async (t) => {
+  const { site } = await start(t, 3);
+  await using client = await connect(site.ids.map((id) => site.node(id).address));
+  await untilArchived(client);
+  await site.healthy();
+  await site.stop('n3');
+  const entries = await appendEntries(client, 2);
+  await untilArchived(client);
+  await site.killAll();
+  const recover = (id: string): string =>
+    `loglog recover --data ${id}/data --id ${id} --accept-loss-of orders`;
+  t.has(await site.attempt(recover('n1')), { status: 0, stderr: '' });
+  const state = 'cksum n3/data/identity n3/data/hard-state; loglog verify n3/data';
+  const before = await site.run(state);
+  const { status, stderr } = await site.attempt(recover('n3'));
+  t.equal(status, 6);
+  t.equal(await site.run(state), before);
+  t.same(await drill(site, /run '(loglog restore .*)'/.exec(stderr)?.[1] ?? 'false'), entries);
+  t.has(await site.attempt(`${recover('n3')} --accept-partial`), { status: 0, stderr: '' });
+  await site.run('rm -r archive; touch archive');
+  t.match(await site.attempt(recover('n2')), { status: 0, stderr: /cannot compare .*ENOTDIR/ });
+});
 
 t.test('invalid arguments change nothing', async (t) => {
   const site = await Deployment.plan(t, 1);

@@ -87,14 +87,14 @@ for (const [name, { status, skip, write, read }] of Object.entries(features)) {
     const repair = damage(site.path('archive'));
     const restore = `loglog restore ${url} --until ${time.toISOString()}`;
     const whole = `${restore} --data whole`;
-    t.match(await site.attempt(whole), { status, stderr: /loglog verify/ });
+    t.match(await site.attempt(whole), { status, stderr: /loglog verify.*--accept-partial/ });
     t.match(
-      await site.attempt(`${restore} --data node --id n1 --cluster-name drill`),
+      await site.attempt(`${restore} --data node --id n1 --cluster-name drill --accept-partial`),
       {
         status: 0,
         stderr: /the log is restored, but .*loglog verify.*logs adopt --all.*stream offsets/s,
       },
-      'the restore of a named node does not depend on the stores',
+      'a partial restore does not depend on the stores',
     );
     repair();
     await site.run(whole);
@@ -120,7 +120,7 @@ t.test('a restore ends although an old segment cannot be read', async (t) => {
   const restore = `${prefix} "$NODE" "$MAIN" restore ${url} --until ${time.toISOString()}`;
   const [whole, node] = await Promise.all([
     site.attempt(`${restore} --data whole`),
-    site.attempt(`${restore} --data node --id n1 --cluster-name drill`),
+    site.attempt(`${restore} --data node --id n1 --cluster-name drill --accept-partial`),
   ]);
   t.match(whole, { status: 3, stderr: /from the archive.*EACCES/ });
   t.match(node, { status: 0, stderr: /the log is restored, but .*EACCES/ });

@@ -1,13 +1,12 @@
-/** `verify --all` and `restore --all` take their logs from the catalogue, and can be repeated. */
+/** `verify` and `restore` take their logs from the catalogue, and can be repeated. */
 import t from 'tap';
 import { storeFailure, storeRefusal } from '../../../server/archive/object-store.js';
 import { decodeManifest, encodeManifest } from '../../../server/log/backup-manifest.js';
 import { storedReplicas } from '../../../server/offline/named-logs.js';
-import { verifyByDefault } from '../../../server/offline/verify-logs.js';
-import { backUp, offlineEnvironment } from '../../../testing/disaster-recovery.js';
+import { backUp } from '../../../testing/disaster-recovery.js';
 import { MemoryDisk } from '../../../testing/memory-disk.js';
 import { directory } from '../../../testing/simulated-cluster.js';
-import { ArchivedLogs, url } from '../../server/archive/archived-logs.js';
+import { ArchivedLogs } from '../../server/archive/archived-logs.js';
 
 const intact = { default: 'ok', a: 'ok', b: 'ok' };
 
@@ -22,8 +21,6 @@ t.test('a log that only the catalogue lists is reported missing', async (t) => {
 
   logs.removeObjects('a');
   t.match(await logs.verify(), { ...intact, a: missing });
-  const environment = offlineEnvironment(site.cluster, backup);
-  t.same((await site.run(verifyByDefault(environment, url)))[0].unchecked, ['a', 'b']);
   t.match(await logs.verify('/backup', backup), { default: 'ok', a: missing, b: /missing/ });
   await backup.removeTree('/backup/log');
   for (const { path } of backup.files()) if (path.includes('checkpoint')) await backup.remove(path);
@@ -75,7 +72,7 @@ t.test('after a restore, either lineage of a named log may be the one that is go
   putBackA?.();
   t.match(await logs.verify(), { ...intact, a: /lists lineage \d+ of log a, which is missing/ });
   t.same(await logs.restore(new MemoryDisk()), ['a'], 'the old lineage lacks entries');
-  t.match(logs.failures[0], /replace --all with --log a; set --lineage to \d+/);
+  t.match(logs.failures[0], /use --log a; set --lineage to \d+/);
   logs.removeObjects('a');
   putBackNew();
 
@@ -126,7 +123,7 @@ t.test('a failed restore resumes at the same point in time', async (t) => {
   await site.pass(120_000);
   await t.rejects(logs.restore(disk), {
     code: 'DIRECTORY_NOT_EMPTY',
-    message: /unfinished 'loglog restore s3:\/\/bucket\/shop --all --until 10m'/,
+    message: /unfinished 'loglog restore s3:\/\/bucket\/shop --until 10m'/,
   });
   t.same(await logs.restore(disk, tenMinutesAgo()), []);
   t.same(logs.copied, ['b']);

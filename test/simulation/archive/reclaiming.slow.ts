@@ -2,7 +2,7 @@
 import t from 'tap';
 import { internal } from '../../../client/internal.js';
 import { restoreArchive } from '../../../server/offline/archive-restore.js';
-import { verifyByDefault } from '../../../server/offline/verify-logs.js';
+import { verifyDefaultLog } from '../../../server/offline/verify-logs.js';
 import { enableTiering } from '../../../streams/tiering/enable.js';
 import { offlineEnvironment } from '../../../testing/disaster-recovery.js';
 import { MemoryDisk } from '../../../testing/memory-disk.js';
@@ -38,7 +38,7 @@ for (const isTiered of [false, true]) {
     t.ok((await site.end()) > 6e6);
     t.ok((await site.localBytes()) < 200_000, 'the disk follows the live data');
     const environment = offlineEnvironment(site.cluster, new MemoryDisk());
-    t.equal((await site.run(verifyByDefault(environment, archive)))[0].error, undefined);
+    t.equal((await site.run(verifyDefaultLog(environment, archive))).error, undefined);
     for (const { timeMs, contents } of points)
       t.same(await (await restored(site, timeMs)).contents(), contents);
   });

@@ -293,7 +293,7 @@ t.test('the backup of a stopped node includes its evicted entries', async (t) =>
   t.same(await contentsOf(await restored(site, disk)), { a: texts.join('') });
 });
 
-t.test('a member without replicas rewinds only the default log', async (t) => {
+t.test('a member without replicas does not replace the named logs unasked', async (t) => {
   const site = await Site.start({ size: 3 });
   const { nodes } = await site.run(site.admin.logs.create('a', { replicaCount: 1 }));
   await site.run(site.admin.changeMembers({ type: 'finalize' }));
@@ -301,10 +301,18 @@ t.test('a member without replicas rewinds only the default log', async (t) => {
   await site.run(backUp(site.admin, backup, 10_000, source));
   for (const id of ['n1', 'n2', 'n3', 'new']) {
     const environment = offlineEnvironment(site.cluster, copyOf(source));
-    const { omitted } = await site.run(
+    const restoring = site.run(
       restoreAll(environment, { ...request, id, namedLogs: 'unless-remote' }),
     );
-    t.same(omitted, [...nodes, 'new'].includes(id) ? [] : ['a'], id);
+    if ([...nodes, 'new'].includes(id)) {
+      t.same((await restoring).omitted, [], id);
+      continue;
+    }
+    await t.rejects(restoring, { code: 'CONFIG_INVALID', message: /--log _default; .* --all/ }, id);
+    const namedLogs =
+      id === ['n1', 'n2', 'n3'].find((each) => !nodes.includes(each)) ? 'all' : 'none';
+    const { omitted } = await site.run(restoreAll(environment, { ...request, id, namedLogs }));
+    t.same(omitted, namedLogs === 'all' ? [] : ['a'], 'the advice works');
   }
 });
 
