@@ -1,9 +1,11 @@
 /** Which node a backup was taken from, and when. */
+import { isUrl } from '../../common/parse/archive-url.js';
 import type { Disk } from '../disk/disk.js';
 import { loadManifest } from '../log/backup-manifest.js';
 import { loadCheckpoint } from '../log/checkpoint.js';
 import { LogState } from '../log/log-state.js';
 import { currentBackup } from './backup-replacement.js';
+import { loadSites } from './backup-sites.js';
 
 /** A field is undefined if the backup does not tell. */
 export interface BackupOrigin {
@@ -23,11 +25,21 @@ export async function checkpointedState(
   return checkpoint && LogState.fromJson(checkpoint.value);
 }
 
+/** The members of the cluster that a backup or an archive with this state was taken from. Empty if they are unknown. */
+export async function membersIn(
+  disk: Disk,
+  source: string,
+  state: LogState | undefined,
+): Promise<readonly string[]> {
+  const recorded = state?.memberships.at(-1)?.members.map(({ id }) => id);
+  return recorded ?? (isUrl(source) ? undefined : (await loadSites(disk, source))?.members) ?? [];
+}
+
 export async function backupOrigin(disk: Disk, backup: string): Promise<BackupOrigin> {
   const directory = await currentBackup(disk, backup);
   const manifest = await loadManifest(disk, directory);
   const state = await checkpointedState(disk, directory);
-  const [only, other] = state?.memberships.at(-1)?.members ?? [];
-  const nodeId = other === undefined ? only?.id : undefined;
+  const [only, other] = await membersIn(disk, backup, state);
+  const nodeId = other === undefined ? only : undefined;
   return { clusterName: manifest?.clusterName, nodeId, lastTimeMs: state?.lastTimeMs };
 }

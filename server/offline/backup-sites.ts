@@ -45,10 +45,13 @@ export interface Claimant {
   /** The lineage of the default log. Nodes of early releases do not report it. */
   readonly lineage: number | undefined;
   readonly site: Site;
+  readonly members: readonly string[];
 }
 
 export interface SitesRecord {
   readonly lineage: number | undefined;
+  /** The members at the last run. A log records them only once they have changed. Absent before 0.13.0. */
+  readonly members?: readonly string[];
   /** Where that lineage was found, the latest last. */
   readonly sites: readonly Site[];
   /** The sites of the lineages that it has displaced from elsewhere. Absent if they are unknown. */
@@ -98,7 +101,7 @@ export async function claimBackup(disk: Disk, backup: string, claimant: Claimant
 export async function recordSite(
   disk: Disk,
   backup: string,
-  { lineage, site }: Claimant,
+  { lineage, site, members }: Claimant,
   kept: string | undefined,
 ): Promise<void> {
   const earlier = await earlierHistories(disk, backup);
@@ -116,7 +119,7 @@ export async function recordSite(
   const record: SitesRecord = isTakeover
     ? { lineage, sites: [site], displaced: displacedBy(site, old) }
     : { lineage, sites: [...others, site].slice(-sitesMax), displaced: old.displaced };
-  await replaceFile(disk, backup, fileName, [encodeEnvelope(format, record)]);
+  await replaceFile(disk, backup, fileName, [encodeEnvelope(format, { ...record, members })]);
 }
 
 /** An original that has returned is undisputed again. */

@@ -10,6 +10,7 @@ import type { LogState } from '../log/log-state.js';
 import { coverageOf, describeMissing } from '../log/machine-coverage.js';
 import { latestState } from './archive-restore.js';
 import { chooseLineage, findLineages } from './archived-lineages.js';
+import { membersIn } from './backup-origin.js';
 import { enclosingBackup } from './backup-replacement.js';
 import type {
   LogFailure,
@@ -122,7 +123,7 @@ export async function restoreAll(
       completesUpgrade: true,
       async beforeCompletion(state, restored) {
         const { catalogue, lastTerm } = state;
-        if (request.namedLogs === 'unless-remote') checkHeldReplica(request, state);
+        if (request.namedLogs === 'unless-remote') await checkHeldReplica(disk, request, state);
         if (request.namedLogs === 'none') {
           omitted = logsInCatalogue(catalogue).map(({ name }) => name);
           return removeProgress(disk, data);
@@ -141,9 +142,13 @@ export async function restoreAll(
   return outcome;
 }
 
-function checkHeldReplica({ id }: RestoreRequest, { catalogue, memberships }: LogState): void {
-  const logs = logsInCatalogue(catalogue);
-  const wasMember = memberships.at(-1)?.members.some((member) => member.id === id) === true;
+async function checkHeldReplica(
+  disk: Disk,
+  { id, source }: RestoreRequest,
+  state: LogState,
+): Promise<void> {
+  const logs = logsInCatalogue(state.catalogue);
+  const wasMember = (await membersIn(disk, source, state)).includes(id);
   if (!wasMember || logs.length === 0 || logs.some(({ holders }) => holders.includes(id))) return;
   const reason = `node ${id} had no replica of a named log, so other nodes may have newer ones; to keep those, repeat the command with --log _default; to replace them, repeat it with --all`;
   throw new LogLogError('CONFIG_INVALID', reason);

@@ -61,6 +61,7 @@ export async function stoppedSource(
     clusterId,
     lineage,
     site,
+    members: root.state.memberships.at(-1)?.members.map(({ id }) => id) ?? root.identity.members,
     listLogs: async () => records.map(({ name }) => name),
     async describe(name) {
       const record = records.find((each) => each.name === name);

@@ -99,6 +99,17 @@ t.test('spelling out the defaults restores every log', async (t) => {
   t.same(await ordersIn('spelled'), ['tea'], 'the logs can still be restored one by one');
 });
 
+t.test('a restore takes the id of a node whose cluster never changed its members', async (t) => {
+  await using _application = await open({
+    id: 'app1',
+    directory: at('app1'),
+    handleSignals: false,
+    ...threadAtFullSize,
+  });
+  await loglog('backup of-app1 --data app1');
+  t.match((await loglog('restore of-app1 --data app1-copy')).stdout, 'as node app1 of');
+});
+
 t.test('a restore that lacks a log fails, and its advice works', async (t) => {
   await copy('first', 'partial');
   await rm(at('partial/logs'), { recursive: true });
