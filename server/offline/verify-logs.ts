@@ -162,7 +162,7 @@ function resultOf(
   return { log, location, reports, unchecked: [], error };
 }
 
-/** Only a cancellation ends the whole command. */
+/** Only a cancellation or a running node ends the whole command. */
 async function orFailed(
   { signal }: SourceEnvironment,
   log: string | undefined,
@@ -173,6 +173,8 @@ async function orFailed(
     return await work();
   } catch (error) {
     if (signal?.aborted === true || !(error instanceof Error)) throw error;
+    if (error instanceof LogLogError && error.code === 'DIRECTORY_IN_USE' && log === undefined)
+      throw error;
     return failed(log, location, error);
   }
 }

@@ -81,7 +81,8 @@ t.test('a majority is lost permanently', async (t) => {
   await site.stop('n1', 'n3');
   await site.run('rm -r n1/data n3/data');
   await site.start('n1', 'n3');
-  t.equal(await site.run('loglog cat'), 'kept', 'the survivor still serves reads');
+  const read = await site.attempt('loglog cat');
+  t.same([read.status, String(read.stdout)], [3, 'kept'], 'the survivor still serves what it has');
 
   // As after an atomic snapshot of the file system, the directory was not closed cleanly.
   await site.killAll();
