@@ -1,12 +1,18 @@
 /** Status 0 of `backup` and `restore` means a complete copy that is as private as its source, with any spelling of the flags. */
+import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
 import { chmod, cp, mkdir, readdir, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
+import { systemClock } from '../../common/system.js';
 import type { LogLog } from '../../index.js';
 import { Node, open } from '../../index.js';
-import { systemDisk } from '../../server/index.js';
+import { buildBatch } from '../../proto/batch.js';
+import { loadIdentity, systemDisk } from '../../server/index.js';
+import { cursorBody } from '../../server/log/cursors.js';
 import { commitReplacement, keptIn, stagingIn } from '../../server/offline/backup-replacement.js';
+import { OfflineLog } from '../../server/offline/offline-log.js';
+import { ownProposal } from '../../server/replica/proposal.js';
 import { collect, textsOf } from '../client/helpers.js';
 import { EmbeddedCluster } from '../support/embedded-cluster.js';
 import { loglogProgram } from '../support/program.js';
@@ -167,6 +173,19 @@ t.test('a copy in before-OFFSET takes its named logs from the enclosing backup',
   t.same(await ordersIn('from-kept'), ['jam']);
 });
 
+/** Releases before 0.13.0 let a manual trim pass the cursor of a state machine. */
+async function addTrimmedCursor(directory: string, name: string): Promise<void> {
+  const identity = (await loadIdentity(systemDisk, directory)) ?? assert.fail();
+  const log = await OfflineLog.open({ disk: systemDisk, clock: systemClock }, directory, identity);
+  await log.start();
+  const { endOffset: offset, endChain, lastTerm: term, lastTimeMs: timeMs } = log.store.tip;
+  const body = cursorBody(name, 1);
+  await log.append([
+    buildBatch({ ...ownProposal('cursor', body), offset, term, timeMs }, body, endChain),
+  ]);
+  await log.close();
+}
+
 t.test('the logs are restored although a trim has deleted the streams', async (t) => {
   const directory = at('trimmed');
   {
@@ -185,7 +204,12 @@ t.test('the logs are restored although a trim has deleted the streams', async (t
     await using node = await Node.start({ ...options, directory });
     await using client = node.client();
     for (let i = 0; i < 10; i += 1) await client.append('x'.repeat(250_000));
+    await client.cursor('machine/streams').remove();
     await client.trim((await client.end()).end);
+  }
+  await addTrimmedCursor(directory, 'machine/streams');
+  {
+    await using node = await Node.start({ ...options, directory });
     await t.rejects(loglog(`backup of-trimmed --cluster ${node.address}`), /OFFSET_TRIMMED/);
   }
   const line = `restore of-trimmed --data rest ${names}`;
