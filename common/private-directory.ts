@@ -5,9 +5,8 @@ import { dataDirectoryAbove, makeDirectories } from './directories.js';
 import { stat } from './file-calls.js';
 import { writeSyncedFile } from './file-handle.js';
 import { assignOwner } from './file-owner.js';
+import { ignoreFileName } from './ignore-file.js';
 import { systemCodeOf } from './system-codes.js';
-
-export const ignoreFileName: string = '.gitignore';
 
 /** Only its owner can enter a new directory, and Git ignores its content. An existing one is left as it is. */
 export async function createPrivateDirectory(path: string): Promise<void> {

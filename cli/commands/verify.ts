@@ -92,7 +92,7 @@ async function verifySelected(
 /** Throws with the code of the first failure. The problems of the others are on standard output. */
 function checkIntact(failed: readonly VerifiedLog[]): void {
   const [first] = failed;
-  if (first === undefined) return;
+  if (first?.error === undefined) return;
   const { log, error: cause } = first;
   if ((failed.length === 1 && log === undefined) || !(cause instanceof LogLogError)) throw cause;
   const subjects = [...new Set(failed.map((each) => subjectOf(each.log)))].join(', ');

@@ -2,7 +2,6 @@
 import { Option } from 'commander';
 import type { Client, ListLogsReply } from '../../index.js';
 import { LogLogError } from '../../proto/errors.js';
-import { defaultLog } from '../../server/access/client-rules.js';
 import { parseLogName } from './command-options.js';
 import { describeError, warn } from './output.js';
 
@@ -15,7 +14,8 @@ export interface LogSelection {
   readonly all?: true;
 }
 
-export { defaultLog };
+/** The name that access files also use. No named log can have it. */
+export const defaultLog = '_default';
 
 export const selectionOption = (): Option =>
   new Option('--log <name>', `only this log; ${defaultLog} is the default log`).argParser((text) =>

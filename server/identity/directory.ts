@@ -7,7 +7,7 @@
  */
 import { join } from 'node:path';
 import type { Clock, RandomSource } from '../../common/clock.js';
-import { ignoreFileName } from '../../common/private-directory.js';
+import { ignoreFileName } from '../../common/ignore-file.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { Disk } from '../disk/disk.js';
 import { DiskSpace } from '../disk/disk-space.js';

@@ -119,7 +119,7 @@ t.test('dev creates nothing inside a data directory, and its advice works', asyn
     code: 'DIRECTORY_NOT_EMPTY',
     message: /as 'loglog dev' creates it; choose another directory/,
   });
-  t.same(await readdir(ofDev), ['n1']);
+  t.same(await readdir(ofDev), ['.gitignore', 'n1']);
 
   const earlier = await temporaryDirectory(t);
   const options = { directory: join(earlier, 'loglog-data'), handleSignals: false };

@@ -77,6 +77,8 @@ t.test('one node fails at a time', async (t) => {
 t.test('a majority is lost permanently', async (t) => {
   const site = await Deployment.start(t, 3);
   const offset = await site.run('loglog append kept');
+  await site.retry('loglog logs create orders');
+  await site.run('loglog append --log orders tea; loglog cat --log orders --node n2 --timeout 1m');
   await site.healthy();
   await site.stop('n1', 'n3');
   await site.run('rm -r n1/data n3/data');
@@ -104,6 +106,8 @@ t.test('a majority is lost permanently', async (t) => {
   await site.process('n2').kill();
   await site.run('loglog append without-n2');
   t.equal(await site.run(`loglog cat --frame line --from ${offset}`), 'kept\nnew\nwithout-n2');
+  await site.run('loglog append --log orders jam --timeout 1m');
+  t.equal(await site.run('loglog cat --log orders --frame line'), 'tea\njam');
 });
 
 t.test('the clock of a single node was a year ahead', { skip: atQuickSize }, async (t) => {
