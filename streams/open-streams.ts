@@ -2,7 +2,8 @@
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { streamsDirectory } from '../client/internal.js';
-import { makeDirectories } from '../common/directories.js';
+import { ignoreFileName } from '../common/ignore-file.js';
+import { createStoreDirectory } from '../common/private-directory.js';
 import { guardedPath } from '../common/directory-guard.js';
 import { checkOptions } from '../common/option-types.js';
 import { systemCodeOf } from '../common/system-codes.js';
@@ -117,9 +118,9 @@ async function openWith(log: MachineLog, options: InternalOptions): Promise<Http
  * may open while its application is stopped. On a full disk, a later start creates it.
  */
 async function createEmpty(directory: string): Promise<boolean> {
-  await makeDirectories(guardedPath(directory)).catch(() => undefined);
+  await createStoreDirectory(guardedPath(directory)).catch(() => undefined);
   return readdir(directory).then(
-    (names) => names.length === 0,
+    (names) => names.every((name) => name === ignoreFileName),
     (error: unknown) => systemCodeOf(error) === 'ENOENT',
   );
 }

@@ -5,7 +5,6 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { Test } from 'tap';
 import type { Client } from '../../index.js';
-import { connect } from '../../index.js';
 import { untilArchived, untilEvicted } from '../server/archive/archive-processes.js';
 import { Shell } from '../cli/shell.js';
 import { until, untilCommand } from '../support/embedded-cluster.js';
@@ -105,10 +104,6 @@ export async function restored(
   const cluster = await ProcessCluster.plan(t, 1, ['--streams', '127.0.0.1:0', ...flags]);
   await restoreInto(cluster.nodes[0]?.directory ?? '', release, source);
   await cluster.start(release.program);
-  await using client = await connect(cluster.addresses, patient);
-  await until('four replicas', async () => (await client.logs.list()).unregistered.length === 4);
-  const adopt = ['logs', 'adopt', '--all', '--replace', '--timeout', '2m'];
-  await loglog(release, ...adopt, '--cluster', cluster.addresses.join());
   const contents: Contents[] = [];
   {
     await using shop = await Shop.open(release, cluster.addresses, await temporaryDirectory(t));

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { statSync } from 'node:fs';
 import { cp, readdir, readFile, rm, truncate, writeFile } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
@@ -95,6 +96,7 @@ t.test('a format 1 directory is refused with advice, and migrates completely', a
   });
   t.match((await shell.run(['verify', old])).stderr, /FORMAT_UNKNOWN .*loglog migrate/);
   t.match(await shell.json('migrate', old, '--data', data), { entries: entryCount });
+  t.equal(statSync(data).mode & 0o777, 0o700);
   t.ok(isDeepStrictEqual(await filesIn(old), before), 'the source is unchanged');
   await t.rejects(migrateDirectory(environment, old, data), { code: 'DIRECTORY_NOT_EMPTY' });
   await t.rejects(migrateDirectory(environment, data, `${data}2`), /needs no migration/);

@@ -8,7 +8,6 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { Test } from 'tap';
 import type { Client } from '../../index.js';
-import { connect } from '../../index.js';
 import { untilArchived } from '../server/archive/archive-processes.js';
 import { all } from '../streams/simulated-streams.js';
 import { until } from '../support/embedded-cluster.js';
@@ -142,10 +141,6 @@ export async function checkMixedRestore(
   const from = source === 'archive' ? url : join(directory, 'backup');
   await restoreInto(cluster.nodes[0]?.directory ?? '', current, from);
   await cluster.start();
-  await using client = await connect(cluster.addresses, patient);
-  await until('three replicas', async () => (await client.logs.list()).unregistered.length === 3);
-  const adopt = ['logs', 'adopt', '--all', '--replace', '--timeout', '2m'];
-  await loglog(current, ...adopt, '--cluster', cluster.addresses.join());
   await checkApplication(t, cluster, stored);
   await cluster.killNodes(cluster.ids);
 }

@@ -69,8 +69,14 @@ t.test(
       shell(`${commands.split('\n', 1).join('')}\nloglog tail -n 1 ${flags}`);
     const ofCluster = last('');
     await ofCluster.exited;
-    t.match(ofCluster.output, /^note: using the running cluster; .*\nlater\n$/);
-    const ofApplication = last(`--log orders ${await printed(ofCluster, /add (--data \S+)/)}`);
+    t.match(
+      ofCluster.output,
+      /^error: CONFIG_INVALID .* another cluster runs at the default address/,
+    );
+    const named = last(await printed(ofCluster, /add (--cluster \S+)/));
+    await named.exited;
+    t.equal(named.output, 'later\n');
+    const ofApplication = last(`--log orders ${await printed(ofCluster, /add (--data [^\s;]+)/)}`);
     await ofApplication.exited;
     t.match(ofApplication.output, /^\{"item":"tea"\}$/m, 'the advice works');
   },

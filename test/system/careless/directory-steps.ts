@@ -119,7 +119,6 @@ export async function restoreBackup(site: Site): Promise<void> {
     );
   });
   await site.heal();
-  if (site.hasShards) await adoptLogs(directory);
   await expectFailure(site, forgotten);
   await site.checkAll();
   await rm(backup, { recursive: true });

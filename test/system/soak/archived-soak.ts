@@ -232,7 +232,6 @@ class ArchivedSoak {
       await fleet.foundAlone(async (plan) => {
         await restored.shell.output(restored.restoreArguments(archiveUrl, plan));
       });
-      await restored.shell.output(['logs', 'adopt', '--all', '--replace', '--timeout', '2m']);
       await this.#ledger.checkAll(restored);
     } finally {
       await restored.close();
