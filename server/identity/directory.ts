@@ -348,7 +348,7 @@ export async function checkEmpty(
     (name) =>
       !known.has(name) &&
       name !== ignoreFileName &&
-      !/^lock\.(sibling|[0-9a-f]{16})$|^socket$|\.unfinished$|^lost\+found$/.test(name),
+      !/^lock\.(sibling|[0-9a-f]{16})$|^(socket|disk-id)$|\.unfinished$|^lost\+found$/.test(name),
   );
   if (stranger === undefined) return;
   if (

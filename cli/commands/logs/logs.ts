@@ -2,10 +2,8 @@
 import { Command, Option } from 'commander';
 import { unknownLog } from '../../../client/catalogue.js';
 import { internal } from '../../../client/internal.js';
-import { lacksUnit } from '../../../common/parse/duration.js';
 import { retentionText } from '../../../common/wording.js';
 import type { Client, LogInfo, LogRetention } from '../../../index.js';
-import { LogLogError } from '../../../proto/errors.js';
 import {
   examples,
   parseAge,
@@ -150,20 +148,10 @@ function withRetention(command: Command): Command {
       .helpGroup('Retention (by default, entries are kept forever):');
   return command
     .addOption(limit('--retain-bytes <size>', 'maximum log size, such as 100GB', parseBytes))
-    .addOption(limit('--retain-age <duration>', 'maximum entry age, such as 30d', parseAgeWithUnit))
+    .addOption(limit('--retain-age <duration>', 'maximum entry age, such as 30d', parseAge))
     .addOption(
-      limit(
-        '--archive-retain-age <duration>',
-        'maximum entry age in the archive',
-        parseAgeWithUnit,
-      ),
+      limit('--archive-retain-age <duration>', 'maximum entry age in the archive', parseAge),
     );
-}
-
-/** The limit takes effect at once, so 90 must not be read as seconds when days were meant. */
-function parseAgeWithUnit(text: string): number {
-  if (!lacksUnit(text)) return parseAge(text);
-  throw new LogLogError('CONFIG_INVALID', `invalid age '${text}': add a unit, as in 12h or 30d`);
 }
 
 function changedRetention(current: LogRetention, flags: RetainOptions): LogRetention {

@@ -406,6 +406,9 @@ const remedies: Readonly<Record<string, Remedy>> = {
     const site = await Deployment.plan(t, 1);
     const { flags } = site.node('n1');
     const check = (): string => `loglog ${site.serveArguments('n1').join(' ')} --check`;
+    // A new cluster would wait for its archive.
+    await site.start('n1');
+    await site.stop('n1');
     await site.run('touch mistyped');
     flags['archive'] = pathToFileURL(site.path('mistyped')).href;
     await site.start('n1');
