@@ -89,7 +89,7 @@ export async function updateBackup(
   for (let attempt = 1, source = first; ; attempt += 1, source = await describe()) {
     if (source.clusterId !== first.clusterId)
       throw new LogLogError('WRONG_CLUSTER', 'the log was deleted during the backup');
-    const update = await backup.update(withoutEmptyRange(source));
+    const update = await backup.update(source);
     if (update !== undefined) return update;
     if (attempt === attemptsMax) {
       const reason = `the log was trimmed faster than it was copied, ${attemptsMax} times`;
@@ -226,14 +226,6 @@ class Backup {
       await disk.removeTree(staging);
     }
   }
-}
-
-/** A node also reports an expired range without entries as reclaimed. That is no reason to replace a backup. */
-function withoutEmptyRange(source: BackupSource): BackupSource {
-  const { reclaimed, firstOffset, base } = source;
-  if (reclaimed?.to !== firstOffset) return source;
-  const { dataEnd } = decodeBase(base, 'the base of the log');
-  return dataEnd === reclaimed.from ? { ...source, reclaimed: undefined } : source;
 }
 
 /** Whether the source is an earlier state of the lineage that the backup has. */
