@@ -151,10 +151,13 @@ t.test('the leader accepts an offset that only a follower knows to be committed'
     end: async (offset) => t.ok((await client.end()).end >= offset),
     condition: (expect) =>
       leader.service.append({ entries: [Buffer.from('next')], expect }, signal),
+    trim: (offset) => client.trim(offset),
     cursor: (offset) => leader.service.saveCursor({ name: 'reader', offset }, signal),
     page: (offset) => client.readPage({ offset, limit: 1000, node: leader.id }),
-    trim: (offset) => client.trim(offset),
   };
+  // A trim passes no cursor.
+  for (const { name } of await cluster.clock.run(client.cursors()))
+    await cluster.clock.run(client.cursor(name).remove());
   await cluster.clock.run(client.append('first'));
   for (const { id } of cluster.others(leader))
     cluster.peers.setDelay(id, leader.id, () => 20 * hopMs);
