@@ -288,7 +288,7 @@ t.test(
 );
 
 t.test(
-  'a read that times out does not look complete',
+  'a read that times out or is aborted does not look complete',
   simulated(async (t, { open }) => {
     const streams = await open();
     const path = await created(streams, json);
@@ -301,7 +301,7 @@ t.test(
     };
     t.equal(await codeOf(read(timeout, false)), 'DEADLINE');
     t.equal(await codeOf(read(timeout, true)), 'ok');
-    t.equal(await codeOf(read(undefined, false)), 'ok');
+    t.equal(await codeOf(read(undefined, false)), 'CANCELLED');
     t.equal(
       await codeOf(all(streams.read(path, { signal: AbortSignal.abort(timeout) }))),
       'DEADLINE',
