@@ -10,8 +10,9 @@ const credentials: readonly RegExp[] = [
   /()\b(?:LS0tLS1CRUdJTi|MI[GHIJ]|MHcCAQ|MC4CAQ)[\w+/]{24}(?:[\w+/=]|(?:\s|\\[nr])+(?=[\w+/=]{16}))*/g,
   // A JSON web token.
   /()\beyJ[\w-]+\.[\w.-]*/g,
-  // A cluster's secret, also with a few digits missing. The name of a Docker volume has the same form.
-  /()(?<![\da-f]|volumes[/\\])[\da-f]{48,}/gi,
+  // A cluster's secret, also with a few digits missing. The name of a Docker volume has the same form, and so
+  // has a cluster's directory in an archive, which is followed by a lineage.
+  /()(?<![\da-f]|volumes[/\\])[\da-f]{48,}(?![\da-f]|[/\\]\d)/gi,
   // Any value that is labeled as a credential, as when two variables were written on one line.
   /((?:secret|token|password)[\w-]*=["']?)[^\s"'&]+/gi,
   /(["']Bearer )[^\s"']+/g,
