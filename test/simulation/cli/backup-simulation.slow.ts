@@ -40,6 +40,11 @@ async function moveOn(site: Site): Promise<void> {
   await site.pass(40_000);
 }
 
+async function trimToSnapshot(site: Site): Promise<number> {
+  const position = await site.run(site.admin.cursor('machine/streams').position());
+  return (await site.run(site.admin.trim(position ?? 0))).firstOffset;
+}
+
 /** A backup with the stream `old`, which the log has left behind. */
 async function leftBehind(hasOwnEntry = false, options: ClusterOptions = {}) {
   const site = await Site.start(options);
@@ -50,8 +55,8 @@ async function leftBehind(hasOwnEntry = false, options: ClusterOptions = {}) {
     await site.run(site.churn(1));
     await site.run(site.gateway.parts.machine.snapshot());
   }
-  const { end } = await save(site, disk);
-  if (hasOwnEntry) assert.ok((await site.run(site.admin.trim(end))).firstOffset > 0);
+  await save(site, disk);
+  if (hasOwnEntry) assert.ok((await trimToSnapshot(site)) > 0);
   await site.run(site.create('new', 'two'));
   await moveOn(site);
   return { site, disk };
@@ -101,7 +106,8 @@ t.test('a gap with an entry of the application is an error', async (t) => {
   const { site, disk } = await leftBehind();
   await site.run(site.admin.append('never backed up'));
   await moveOn(site);
-  await site.run(site.admin.trim(await site.end()));
+  await site.run(site.gateway.parts.machine.snapshot());
+  await trimToSnapshot(site);
   await moveOn(site);
   await t.rejects(save(site, disk), { code: 'OFFSET_TRIMMED' });
   t.same(await (await restored(site, disk)).contents(), { old: 'one' });

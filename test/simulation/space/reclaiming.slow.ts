@@ -48,8 +48,8 @@ for (const size of [1, 3]) {
 }
 
 /** While an entry holds the log, the machines write no snapshot unless they are asked to. */
-async function trimWithNewSnapshots(admin: Client, before: number): Promise<void> {
-  await admin.reclaim();
+async function trimOwnEntry(admin: Client): Promise<void> {
+  const { trimOffset: before = 0 } = await admin[internal].reclaim({});
   const isPassed = ({ offset }: { offset: number }): boolean => offset >= before;
   while (!(await admin.cursors()).every(isPassed))
     await new Promise<void>((resolve) => admin.environment.clock.after(1000, resolve));
@@ -124,7 +124,7 @@ t.test(
     t.match(space?.heldBy, `own entry at offset ${offset} holds the log`);
     t.ok((space?.reclaimableBytes ?? 0) > 5 * MiB);
     t.equal(small.logged.filter((line) => line.includes('not being reclaimed')).length, 1);
-    await trimWithNewSnapshots(admin, offset + MiB);
+    await trimOwnEntry(admin);
     await cluster.sleep(60_000);
     t.ok(small.usedBytes() < MiB, 'the remedy works');
     t.equal((await small.space())?.heldBy, undefined);
@@ -268,7 +268,7 @@ t.test(
     t.same(await ownEntries(small, early), ['first']);
     await churn(small.on(), MiB);
     const { end: after } = await admin.end();
-    await trimWithNewSnapshots(admin, offset + 512 * KiB);
+    await trimOwnEntry(admin);
     await churn(small.on(), 3 * MiB);
     await small.cluster.sleep(10_000);
     await admin.append('second');

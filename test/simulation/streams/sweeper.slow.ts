@@ -159,6 +159,10 @@ t.test('shards are swept too', async (t) => {
   t.same(await cluster.clock.run(all(streams.list())), []);
   for (const log of logs) {
     const { store } = await cluster.clock.run(openGateway(admin.log(log), settings, {}));
-    t.equal(store.size, 0);
+    t.same(
+      Array.from(store.entries(), ([key]) => key).filter((key) => !key.includes('session:')),
+      [],
+      'only the session of the gateway remains',
+    );
   }
 });
