@@ -1,6 +1,6 @@
 /** Creates the top directory of data, a backup, an archive or certificates. */
 import { mkdir, rm, rmdir } from 'node:fs/promises';
-import { dirname, join, resolve } from 'node:path';
+import { dirname, join, resolve, sep } from 'node:path';
 import { dataDirectoryAbove, makeDirectories } from './directories.js';
 import { stat } from './file-calls.js';
 import { writeSyncedFile } from './file-handle.js';
@@ -21,9 +21,10 @@ export async function makePrivateDirectories(given: string): Promise<string | un
   try {
     await mkdir(path, { mode: 0o700 });
   } catch (error) {
-    // Another process has created it meanwhile.
-    if (systemCodeOf(error) === 'EEXIST' && (await isDirectory(path))) return firstParent;
-    throw error;
+    if (systemCodeOf(error) !== 'EEXIST') throw error;
+    // Another process has created it meanwhile. For a file, the separator makes this fail with ENOTDIR.
+    await stat(path + sep);
+    return firstParent;
   }
   assignOwner(path);
   await addIgnoreFile(path);
