@@ -56,10 +56,12 @@ export interface Recipe {
 }
 
 /** Each request has its own connection, so that `server.close` does not wait for an idle one. */
-function http(method: string, path: string): Server['ask'] {
+function http(method: string, path: string, json?: string): Server['ask'] {
   return async (port) => {
     const signal = AbortSignal.timeout(40_000);
-    const sent = request({ host: '127.0.0.1', port, method, path, signal, agent: false }).end();
+    const headers = json === undefined ? {} : { 'Content-Type': 'application/json' };
+    const options = { host: '127.0.0.1', port, method, path, headers, signal, agent: false };
+    const sent = request(options).end(json);
     const [response] = (await once(sent, 'response')) as [IncomingMessage];
     return `${response.statusCode} ${await text(response)}`;
   };
@@ -78,7 +80,12 @@ function connectAndLeave(port: number): Promise<string> {
 }
 
 const page = (answer: RegExp): Server => ({ kind: 'server', ask: http('GET', '/'), answer });
-const streams: Server = { kind: 'server', ask: http('PUT', '/v1/stream/a'), answer: /^20[01] $/ };
+/** The rule allows only reads. To report that a stream is missing, the server has to reach the leader. */
+const streams: Server = {
+  kind: 'server',
+  ask: http('GET', '/v1/stream/public/a'),
+  answer: /^404 .*stream/,
+};
 const excluded = (reason: string): Excluded => ({ kind: 'excluded', reason });
 const fragment = excluded('a fragment without its imports');
 const temporary = excluded('a temporary instance handles no signals and shares no directory');
@@ -141,7 +148,12 @@ export const uses: Readonly<Record<string, Recipe['use']>> = {
   'tutorial.md: worker.mjs': excluded(
     'needs the jobs of app.mjs; manual/tutorial.slow.ts runs both',
   ),
-  'three-nodes.md: app.mjs': { ...streams, listens: true },
+  'three-nodes.md: app.mjs': {
+    kind: 'server',
+    ask: http('POST', '/v1/stream/orders', '1'),
+    answer: /^204 $/,
+    listens: true,
+  },
   'three-nodes.md: billing.mjs': { kind: 'worker', verb: 'billed', status: 0, isClient: true },
 };
 
