@@ -35,7 +35,10 @@ function connecting(alone: Partial<NodeStatus>, delayMs: number) {
 
 t.test('the fastest of two clusters is not chosen', async (t) => {
   const { ready } = connecting({ clusterId: 'second' }, 500);
-  await t.rejects(ready, { code: 'WRONG_CLUSTER', message: /belongs to cluster c1, not second/ });
+  await t.rejects(ready, {
+    code: 'WRONG_CLUSTER',
+    message: /belongs to cluster c1, not to cluster second/,
+  });
 });
 
 t.test('neither is the fastest of two lineages that both have a leader', async (t) => {

@@ -95,7 +95,7 @@ t.test('a node does not choose between two clusters of its name', async (t) => {
       [member('b'), member('c', changes)],
       [member('b'), 'it has been stopped'],
     ]);
-    t.match(waits, [/b: it is a member of c1c1.* c: it is a member of c/]);
+    t.match(waits, [/b: it is a member of cluster c1c1.* c: it is a member of cluster c/]);
     t.match(membership, { as: 'founder', cluster: { clusterId: someIdentity.clusterId } });
   }
 });
