@@ -67,12 +67,13 @@ t.test('tail and cat decode or hide records', async (t) => {
   t.match(String(await shell.output(['tail'])), /^LLm1/, 'records are raw by default');
 });
 
-t.test('an export warns of records, unless the user has chosen what to do with them', async (t) => {
+t.test('an export omits records, unless the user asks for them', async (t) => {
   const exported = (...args: string[]) => shell.run(['cat', '--frame', 'u32', ...args]);
-  const { status, stderr } = await exported();
-  t.equal(status, 0);
-  t.equal(stderr.match(/add --records hide/g)?.length, 1);
-  for (const mode of ['hide', 'raw']) t.equal((await exported('--records', mode)).stderr, '');
+  const { status, stdout, stderr } = await exported();
+  t.strictSame([status, stderr], [0, '']);
+  t.strictSame(stdout, (await exported('--records', 'hide')).stdout);
+  t.notMatch(String(stdout), 'LLm1');
+  t.match(String((await exported('--records', 'raw')).stdout), 'LLm1');
 });
 
 t.test('the commands reach sharded streams through the nodes that serve them', async (t) => {

@@ -76,9 +76,8 @@ t.test('an open console does not make a stopped application healthy', async (t) 
   const cursors = await shell.run(['cursors', ...data]);
   t.equal(cursors.status, 0);
   t.notMatch(String(cursors.stdout), 'machine/', 'the console starts no machine');
-  t.match(await shell.run(['keys', 'set', 'id', '1234567890123456789', ...data]), {
+  t.match(await shell.run(['keys', 'set', 'id', '1234567890123456789', '--text', ...data]), {
     status: 0,
-    stderr: /^warning: .*--text/,
   });
 
   const waiting = shell.run(['health', '--timeout', '2m', ...data]);
