@@ -71,9 +71,13 @@ export class Configuration {
     );
     const missing = names.find((name) => required.includes(name) && !texts.has(name));
     if (missing !== undefined) {
+      const hint =
+        missing === 'cluster-name'
+          ? "; for an existing cluster, it is clusterName in the file 'identity' of a data directory"
+          : '';
       throw invalid(
         `${missing} is missing: use --${missing}, the variable ${variableName(missing)}, or ` +
-          `the key '${missing}' in the configuration file`,
+          `the key '${missing}' in the configuration file${hint}`,
       );
     }
   }

@@ -17,6 +17,7 @@ const wrong: readonly (readonly [commandLine: string, reason: RegExp])[] = [
   ['nonsense', /unknown command 'nonsense'/],
   ['tail --from -1', /offset must be .*, got '-1'/],
   ['append --frame u32 --split 1KiB', /cannot be used with/],
+  ['serve --id n1 --data x --listen 127.0.0.1:1', /use --cluster-name, .* the file 'identity'/],
   ['serve --data x --listen 127.0.0.1:1', /id is missing: use --id, the variable LOGLOG_ID, or/],
   ['append --split 1KiB backup.tar', /to append a file, use --file/],
   ['bench append --concurrency 65536 --size 1MiB', /at most 1 GiB/],
