@@ -27,6 +27,8 @@ export interface SecretCertificates {
   readonly fingerprints: readonly string[];
 }
 
+const pemBoundary = /-----BEGIN [A-Z0-9 ]+-----\s*\n/;
+
 export type Certificates = Readonly<Partial<Record<keyof TlsPaths, Buffer>>>;
 
 /**
@@ -52,10 +54,13 @@ function readGiven(paths: TlsPaths): Certificates {
     const sources = named.map(([name, value]) => (isTlsPath(value) ? value : `tls.${name}`));
     // The cause makes callers wait for the end of a renewal, which only files can have.
     const cause = tlsPathsIn(paths).length > 0 ? error : undefined;
-    throw invalid(
-      `cannot use the certificates in ${sources.join(', ')}: ${messageOf(error)}`,
-      cause,
-    );
+    // OpenSSL names neither the file nor the mistake.
+    const other = sources.find((_, index) => !pemBoundary.test(String(contents[index]?.[1])));
+    const reason =
+      other === undefined
+        ? messageOf(error)
+        : `${other} is empty or not PEM; it needs a line that starts with -----BEGIN and ends in LF or CRLF`;
+    throw invalid(`cannot use the certificates in ${sources.join(', ')}: ${reason}`, cause);
   }
   return certificates;
 }
@@ -64,7 +69,7 @@ function contentOf(name: string, value: string | Uint8Array): Buffer {
   const option = `tls.${name} (--tls-${name})`;
   if (!isTlsPath(value)) {
     const text = textOf(Buffer.from(value));
-    if (/-----BEGIN [A-Z0-9 ]+-----\s*\n/.test(text)) return Buffer.from(text);
+    if (pemBoundary.test(text)) return Buffer.from(text);
     throw invalid(
       `${option} is neither an existing file nor PEM text; check the path, or pass the text with its BEGIN line and real line breaks, not in base64`,
     );
