@@ -5,23 +5,25 @@ import { LogLogError } from '../../proto/errors.js';
 export class StoreRegistry {
   readonly #logger: Logger | undefined;
   #hasReportedStore = false;
-  /** The windows of the limiters that have the default prefix. */
-  readonly #limiterWindows = new Set<number>();
+  #hasDefaultLimiter = false;
 
   constructor(logger: Logger | undefined) {
     this.#logger = logger;
   }
 
   /**
-   * Throws CONFIG_INVALID for a second limiter with the default prefix and this window. Limiters have no name, and processes
-   * may create them in any order, so only a prefix can separate their counters.
+   * Throws CONFIG_INVALID for a second limiter with the default prefix. Limiters have no name, and processes may create them
+   * in any order, so only a prefix can separate their counters. The check cannot wait for the window, because
+   * express-rate-limit only logs an error of `init`, and the limiter would then fail or admit every request.
    */
-  claimDefaultPrefix(windowMs: number): void {
-    if (this.#limiterWindows.has(windowMs)) {
-      const message = `two rate limiters with a window of ${windowMs} ms would share their counters; pass a prefix to each, as in createRateLimitStore(loglog, { prefix: 'login/' })`;
+  claimDefaultPrefix(): void {
+    if (this.#hasDefaultLimiter) {
+      const message =
+        'a rate limit store with the default prefix exists already, possibly from before a hot reload, and two limiters could share ' +
+        "its counters; pass a prefix to each, as in createRateLimitStore(loglog, { prefix: 'login/' })";
       throw new LogLogError('CONFIG_INVALID', message);
     }
-    this.#limiterWindows.add(windowMs);
+    this.#hasDefaultLimiter = true;
   }
 
   /** Keyv 5 passes a store's errors only to its `error` listeners, which are optional. */

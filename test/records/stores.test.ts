@@ -234,7 +234,7 @@ simulated('the session store has callbacks, and its errors show no ID', async (t
 
 simulated('a rate limit counts each request once, per window', async (t, a, b) => {
   const [ours, theirs] = [await limiter(a, 60_000), await limiter(b, 60_000)];
-  const short = await limiter(a, 999.5);
+  const short = await limiter(a, 999.5, 'rate-limit/');
   await short.increment('ada');
   const hits = await times(40, (i) => (i % 2 ? ours : theirs).increment('ada'));
   t.equal(new Set(hits.map(({ totalHits }) => totalHits)).size, 40);
@@ -247,7 +247,7 @@ simulated('a rate limit counts each request once, per window', async (t, a, b) =
   t.same([totalHits, Math.round((resetTime.getTime() - a.clock.wallMs()) / 10_000)], [31, 5]);
   await ours.resetKey('ada');
   t.equal(await ours.get('ada'), undefined);
-  t.has(await (await limiter(a, 0)).increment('ada'), { totalHits: 1 });
+  t.has(await (await limiter(a, 0, 'rate-limit/')).increment('ada'), { totalHits: 1 });
 });
 
 simulated('decrement gives no credit to a later request', async (t, a) => {

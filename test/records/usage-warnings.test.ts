@@ -28,10 +28,18 @@ simulated('a lock that is lost during an outage is reported', async (t, jobs) =>
 
 simulated('limiters share counters only with an explicit prefix', async (t, jobs) => {
   const records = jobs.outside();
-  const limit = async (windowMs: number, options = {}) =>
-    (await createRateLimitStore(records, options)).init({ windowMs });
-  await limit(1000);
-  await limit(2000);
-  await t.rejects(limit(2000), { code: 'CONFIG_INVALID', message: /pass a prefix/ });
-  for (const prefix of ['login/', 'rate-limit/']) await limit(2000, { prefix });
+  const first = await createRateLimitStore(records);
+  // The factory must reject, because express-rate-limit catches an error of `init`.
+  await t.rejects(createRateLimitStore(records), {
+    code: 'CONFIG_INVALID',
+    message: /pass a prefix/,
+  });
+  const login = await createRateLimitStore(records, { prefix: 'login/' });
+  const shared = await createRateLimitStore(records, { prefix: 'rate-limit/' });
+  const hits: number[] = [];
+  for (const store of [first, login, shared]) {
+    store.init({ windowMs: 60_000 });
+    hits.push((await store.increment('ada')).totalHits);
+  }
+  t.same(hits, [1, 1, 2]);
 });

@@ -85,8 +85,8 @@ export async function createSessionStore(
 }
 
 /**
- * Creates a store for the option `store` of express-rate-limit. Create one for each limiter. The default prefix is
- * `rate-limit/`.
+ * Creates a store for the option `store` of express-rate-limit. Create one for each limiter. Only one store can
+ * have the default prefix, `rate-limit/`.
  */
 export async function createRateLimitStore(
   loglog: Opened,
@@ -95,7 +95,8 @@ export async function createRateLimitStore(
   checkOptions('createRateLimitStore', options, storeTypes);
   const { prefix = 'rate-limit/' } = options;
   const { space, clock } = await prepare('createRateLimitStore', loglog, prefix);
-  return new RateLimitStore(space, clock, options.prefix === undefined);
+  if (options.prefix === undefined) space.registry.claimDefaultPrefix();
+  return new RateLimitStore(space, clock);
 }
 
 /** Creates a store for the option `storage` of NestJS's `ThrottlerModule`. The default prefix is `throttler/`. */
