@@ -22,7 +22,7 @@ export interface Chunks extends AsyncIterable<Buffer> {
 
 const newline = 0x0a;
 const carriageReturn = 0x0d;
-const utf8MarkBytes = 3;
+const utf8Mark = Buffer.from('\ufeff');
 const u32Bytes = 4;
 
 /** A group is appended atomically, so it must not exceed the smallest size to which a client limits its batches. */
@@ -136,7 +136,7 @@ function textLines(): Splitter {
       if (mark !== null && mark !== 'utf-8') throw notText('is UTF-16; convert it to UTF-8');
       if (hasNul && line.includes(0)) throw nulError();
       isFirst = false;
-      const start = mark === null ? 0 : utf8MarkBytes;
+      const start = mark === null ? 0 : utf8Mark.length;
       yield line.subarray(start, line.at(-1) === carriageReturn ? -1 : undefined);
     }
   }
@@ -150,7 +150,8 @@ function textLines(): Splitter {
       readBytes += chunk.length;
       return stripped(raw.split(chunk));
     },
-    finish: () => stripped(raw.finish()),
+    // An editor can save an empty file as only a byte order mark.
+    finish: () => stripped([...raw.finish()].filter((rest) => !isFirst || !rest.equals(utf8Mark))),
   };
 }
 

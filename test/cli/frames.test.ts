@@ -167,3 +167,18 @@ t.test('text has no NUL and is not UTF-16, wherever its chunks end', async (t) =
       t.same(lines, stored);
     }
 });
+
+t.test('text that has only a byte order mark is empty', async (t) => {
+  const cases = [
+    ['\ufeff', []],
+    ['\ufeff\r\n', ['']],
+    ['abc', ['abc']],
+    ['a\n\r', ['a', '']],
+  ] as const;
+  for (const [text, expected] of cases) {
+    const lines: string[] = [];
+    for await (const line of entriesOf(inPieces(Buffer.from(text), [1]), { type: 'text' }))
+      lines.push(String(line));
+    t.same(lines, expected);
+  }
+});
