@@ -6,7 +6,12 @@ import { join } from 'node:path';
 import { systemClock, systemRandom } from '../../common/system.js';
 import { findShardStore } from '../../embed/salvage/stored-state.js';
 import { LogLogError } from '../../proto/errors.js';
-import type { RecoverableLog, Recovered, StoredLog } from '../../server/index.js';
+import type {
+  RecoverableLog,
+  Recovered,
+  ReplicaRecoverOptions,
+  StoredLog,
+} from '../../server/index.js';
 import {
   archiveEndIfAhead,
   describeMissing,
@@ -122,20 +127,29 @@ async function recover(options: RecoverCommandOptions): Promise<void> {
       : adoptionAdvice(all ? '--all' : first.log);
     if (!json) await printLines(next);
   }
-  const remaining = others.length === 0 ? undefined : remainingError(others);
-  failures.check('recover', remaining && `see the warnings above; ${remaining.message}`);
+  const remaining = others.length === 0 ? undefined : await remainingError(data, others);
+  const remedy = 'see the warnings above, and repeat the command for each with --log NAME';
+  failures.check('recover', remaining === undefined ? remedy : `${remedy}; ${remaining.message}`);
   if (remaining !== undefined) throw remaining;
 }
 
-function remainingError(names: readonly string[]): LogLogError {
+/** A run that is interrupted during the adoption leaves copies that look like restored ones, so the operator must adopt them. */
+async function remainingError(data: string, names: readonly string[]): Promise<LogLogError> {
+  const copies = (await storedReplicas(systemDisk, data)).flatMap(({ name, isRegistered }) =>
+    !isRegistered && names.includes(name) ? [name] : [],
+  );
+  const adoption =
+    `this node has unregistered copies of ${copies.join(', ')}; if an interrupted recovery has left them, ` +
+    "start the node and run 'loglog logs adopt NAME --replace' for each; for other logs, ";
   const message =
     `the default log is recovered, but these logs depend on other nodes and were left unchanged: ${names.join(', ')}; ` +
+    (copies.length === 0 ? '' : adoption) +
     "continue, and if 'loglog health' then finds one without a leader, recover or restore it with --log NAME; " +
     `a script that handles the named logs itself can pass --log ${defaultLog}`;
   return new LogLogError('UNAVAILABLE', message);
 }
 
-/** First checks that the default log can be recovered, if it is selected. The caller holds the lock. */
+/** First checks the default log, if it is selected, and every archive. The caller holds the lock. */
 async function recoverNamedLogs(
   options: RecoverCommandOptions,
   failures: LogFailures,
@@ -143,14 +157,19 @@ async function recoverNamedLogs(
   const { data, id, acceptLossOf: clusterName, acceptPartial, log, all } = options;
   const replicas = await storedReplicas(systemDisk, data);
   const wanted = namedLogOf(options);
-  if (wanted !== undefined)
-    return { named: [await recoverOne(selectLog(replicas, wanted, data), options)], others: [] };
+  if (wanted !== undefined) {
+    const replica = selectLog(replicas, wanted, data);
+    await compareWithArchive(await inspectOne(replica, options), replica.name, options);
+    return { named: [await recoverOne(replica, options)], others: [] };
+  }
   const root = await inspectForRecovery(environment, data, { id, clusterName, acceptPartial });
   await compareWithArchive(root, undefined, options);
   if (log === defaultLog) return { named: [], others: [] };
   const { lost, others } = planRecovery(id, root, replicas);
+  const selected = all ? replicas : lost;
+  await compareWithArchives(selected, options);
   const named: RecoveredReplica[] = [];
-  for (const replica of all ? replicas : lost) {
+  for (const replica of selected) {
     try {
       named.push(
         await recoverOne(all ? selectLog(replicas, replica.name, data) : replica, options),
@@ -164,20 +183,47 @@ async function recoverNamedLogs(
   return { named, others: all ? others.filter((name) => !isHeld(name)) : others };
 }
 
+/** Once the default log is recovered, a repeated command no longer selects these logs, so they must be refused before that. */
+async function compareWithArchives(
+  replicas: readonly StoredLog[],
+  options: RecoverCommandOptions,
+): Promise<void> {
+  const behind: string[] = [];
+  for (const replica of replicas) {
+    // The recovery of the replica reports the same failure.
+    const log = await inspectOne(replica, options).catch(() => undefined);
+    const end = log && (await refusedArchiveEnd(log, options));
+    if (log === undefined || end === undefined) continue;
+    behind.push(
+      `--log ${replica.name} --lineage ${log.lineage} (ends at ${end}, not ${log.endOffset})`,
+    );
+  }
+  if (behind.length === 0) return;
+  throw new LogLogError(
+    'CHANGE_REJECTED',
+    'the archive has entries of named logs that this node lacks, and nothing was changed; to give them up, add --accept-partial; ' +
+      `to keep them, add it too, and then restore the archive with ${behind.join(', and with ')}`,
+  );
+}
+
+function replicaOptions(options: RecoverCommandOptions): ReplicaRecoverOptions {
+  const { data, id, acceptLossOf: clusterName, acceptPartial } = options;
+  return { id, clusterName, acceptPartial, findStore: (logId) => findShardStore(data, logId) };
+}
+
+function inspectOne(replica: StoredLog, options: RecoverCommandOptions): Promise<RecoverableLog> {
+  return inspectForRecovery(environment, replica.location, replicaOptions(options));
+}
+
 async function recoverOne(
   replica: StoredLog,
   options: RecoverCommandOptions,
 ): Promise<RecoveredReplica> {
-  const { data, id, acceptLossOf: clusterName, acceptPartial } = options;
-  const given = {
-    id,
-    clusterName,
-    acceptPartial,
-    findStore: (logId: string) => findShardStore(data, logId),
+  const given = replicaOptions(options);
+  return {
+    log: replica.name,
+    ...(await recoverReplica(environment, options.data, replica, given)),
   };
-  const { name, location } = replica;
-  await compareWithArchive(await inspectForRecovery(environment, location, given), name, options);
-  return { log: name, ...(await recoverReplica(environment, data, replica, given)) };
 }
 
 async function report(
@@ -203,14 +249,16 @@ function withSpaceAdvice(error: unknown, data: string): unknown {
   return new LogLogError(error.code, message, { cause: error });
 }
 
-/** An unreachable archive may be lost with the other nodes, so it does not prevent the recovery, which leaves its objects intact. */
-async function compareWithArchive(
+/**
+ * Returns the end of an archive that is ahead of the log, unless the operator accepts that. An unreachable archive may be lost
+ * with the other nodes, so it does not prevent the recovery, which leaves its objects intact.
+ */
+async function refusedArchiveEnd(
   log: RecoverableLog,
-  name: string | undefined,
   { acceptPartial }: RecoverCommandOptions,
-): Promise<void> {
-  const { archiveUrl: url, lineage, endOffset } = log;
-  if (url === undefined) return;
+): Promise<number | undefined> {
+  const { archiveUrl: url, lineage } = log;
+  if (url === undefined) return undefined;
   const end = await withinDeadline(archiveTimeoutMs, (signal) =>
     withStore(url, (store) => archiveEndIfAhead({ store, clock: systemClock, signal }, log)),
   ).catch((error: unknown) => {
@@ -218,8 +266,19 @@ async function compareWithArchive(
       `cannot compare the log with its archive: ${describeError(error).message}` +
         `; compare the end of the log with that in 'loglog verify ${url} --lineage ${lineage}'`,
     );
+    return undefined;
   });
-  if (end === undefined || acceptPartial) return;
+  return acceptPartial ? undefined : end;
+}
+
+async function compareWithArchive(
+  log: RecoverableLog,
+  name: string | undefined,
+  options: RecoverCommandOptions,
+): Promise<void> {
+  const { archiveUrl: url, lineage, endOffset } = log;
+  const end = await refusedArchiveEnd(log, options);
+  if (end === undefined) return;
   const remedy =
     name === undefined
       ? `run 'loglog restore ${url} --lineage ${lineage}' with a new --data`

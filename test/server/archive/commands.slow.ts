@@ -95,6 +95,60 @@ t.test('recover changes nothing if the archive is ahead of the survivor', async 
   t.match(await site.attempt(recover('n2')), { status: 0, stderr: /cannot compare .*ENOTDIR/ });
 });
 
+t.test('recover changes nothing if only the archive of a named log is ahead', async (t) => {
+  const { site, url } = await start(t, 3);
+  await using client = await connect(site.ids.map((id) => site.node(id).address));
+  await client.logs.create('events');
+  const log = client.log('events');
+  await site.healthy();
+  await site.stop('n3');
+  const entries = await appendEntries(log, 2);
+  await untilArchived(log);
+  await site.killAll();
+  // An election after the stop would also put the default log of n3 behind its archive.
+  await site.run('find archive -mindepth 1 -maxdepth 1 ! -name logs -exec rm -r {} +');
+  const node = '--data n3/data --id n3';
+  const recover = `loglog recover ${node} --accept-loss-of orders`;
+  const state = 'cksum n3/data/identity n3/data/logs/*/identity';
+  const before = await site.run(state);
+  const { status, stderr } = await site.attempt(recover);
+  t.equal(status, 6);
+  t.equal(await site.run(state), before);
+  t.match(await site.run(`${recover} --accept-partial`), 'only member of log events');
+  const flags = /--log events --lineage \d+/.exec(stderr)?.[0];
+  await site.run(`loglog restore ${url} ${flags} ${node} --cluster-name orders`);
+  await using survivor = await Node.start({
+    id: 'n3',
+    clusterName: 'orders',
+    directory: site.path('n3/data'),
+  });
+  await using local = survivor.client();
+  for (const { key } of (await local.logs.list()).unregistered)
+    await local.logs.adopt(key, { replace: true });
+  t.same(await entriesOf(local.log('events')), entries);
+});
+
+t.test('recover names the copies that an interrupted adoption has left', async (t) => {
+  const { site } = await start(t, 3);
+  await site.run('loglog logs create events; loglog append --log events kept');
+  await site.healthy();
+  await site.killAll();
+  const recover = 'loglog recover --data n1/data --id n1 --accept-loss-of orders --accept-partial';
+  await site.run(`${recover} --all`);
+  // The node creates an empty replica in place of the recovered one, as it does during the adoption.
+  const node = await Node.start({
+    id: 'n1',
+    clusterName: 'orders',
+    directory: site.path('n1/data'),
+  });
+  await site.run('until [ $(ls n1/data/logs/*/label | wc -l) = 2 ]; do sleep 0.1; done');
+  await node[Symbol.asyncDispose]();
+  t.match(await site.attempt(recover), {
+    status: 3,
+    stderr: /unregistered copies of events; .*'loglog logs adopt NAME --replace'/,
+  });
+});
+
 t.test('invalid arguments change nothing', async (t) => {
   const site = await Deployment.plan(t, 1);
   const check = `loglog serve ${target} --check --listen 127.0.0.1:7600`;
