@@ -7,7 +7,8 @@ import { LogLogError } from '../../proto/errors.js';
 import { withStore } from '../archive/stores/open-store.js';
 import { systemDisk } from '../disk/system-disk.js';
 import { hasIdentity } from '../identity/identity.js';
-import { checkNoEarlierCluster } from '../replica/archiving/earlier-clusters.js';
+import { checkNoEarlierCluster, otherClusterIn } from '../replica/archiving/earlier-clusters.js';
+import type { Replica } from '../replica/replica.js';
 import type { NodeSettings } from '../settings/options.js';
 import { archiveOff } from '../settings/options.js';
 
@@ -38,4 +39,18 @@ export async function checkArchiveUnused(settings: NodeSettings): Promise<void> 
   const { archive } = settings;
   if (archive !== undefined && archive !== archiveOff)
     await withStore(archive, (store) => checkNoEarlierCluster(store, settings));
+}
+
+/**
+ * For a node with existing data whose log has no archive yet. Throws CONFIG_INVALID if the archive holds another cluster
+ * of this name. An archive that cannot be read never keeps such a node from starting; the archiver reports it.
+ */
+export async function checkAddedArchive(settings: NodeSettings, log: Replica): Promise<void> {
+  const { archive } = settings;
+  if (archive === undefined || archive === archiveOff) return;
+  if (log.control.store.tip.archive !== null) return;
+  const problem = await withStore(archive, (store) =>
+    otherClusterIn(store, settings, log.identity.clusterId),
+  ).catch(() => undefined);
+  if (problem !== undefined) throw problem;
 }

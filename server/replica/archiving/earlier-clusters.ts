@@ -21,6 +21,46 @@ const afresh =
  * and UNAVAILABLE if the store fails.
  */
 export async function checkNoEarlierCluster(store: ObjectStore, node: NewNode): Promise<void> {
+  const { lineages, damage } = await lineagesNamed(store, node.clusterName);
+  if (lineages.length > 0)
+    throw new LogLogError(
+      'CONFIG_INVALID',
+      `the archive ${store.url} holds a cluster named ${node.clusterName}, but ${node.directory} is empty and no other node has the data; ` +
+        `mount the volume if it is missing; ${afresh}; to recover the data, ${restoreAdvice(store.url, lineages, node)}`,
+    );
+  if (damage.length === 0) return;
+  const message = `cannot tell whether the archive ${store.url} holds the data of cluster ${node.clusterName}: ${damage[0]}; ${afresh}`;
+  throw new LogLogError('CONFIG_INVALID', message);
+}
+
+/**
+ * For a cluster that was bootstrapped without its archive, as by a script without options. Returns CONFIG_INVALID if the
+ * archive holds a cluster of this name, and nothing of `clusterId`. Throws if the store fails.
+ */
+export async function otherClusterIn(
+  store: ObjectStore,
+  node: NewNode,
+  clusterId: string,
+): Promise<LogLogError | undefined> {
+  const { lineages, clusterIds } = await lineagesNamed(store, node.clusterName);
+  if (lineages.length === 0 || clusterIds.includes(clusterId)) return undefined;
+  return new LogLogError(
+    'CONFIG_INVALID',
+    `the archive ${store.url} holds another cluster named ${node.clusterName}, whose data ${node.directory} lacks; ` +
+      'to keep the data of this directory, set archive (--archive, LOGLOG_ARCHIVE) to a new prefix; to recover the archived data ' +
+      `instead, stop all nodes, move their directories aside, ${restoreAdvice(store.url, lineages, node)}`,
+  );
+}
+
+interface Findings {
+  readonly lineages: readonly number[];
+  /** The errors of unreadable manifests. */
+  readonly damage: readonly string[];
+  /** All clusters in the archive, whatever their names. */
+  readonly clusterIds: readonly string[];
+}
+
+async function lineagesNamed(store: ObjectStore, wanted: string): Promise<Findings> {
   const { signal } = new AbortController();
   const restorable = (await store.list('', signal)).flatMap(({ name }) => {
     const owner = ObjectNames.of(name);
@@ -32,7 +72,7 @@ export async function checkNoEarlierCluster(store: ObjectStore, node: NewNode): 
       const { clusterName } = await retryIfCorrupt(async () =>
         decodeManifest(await download({ store, names, signal }, names.manifest), names.manifest),
       );
-      return clusterName === node.clusterName ? [names.lineage] : [];
+      return clusterName === wanted ? [names.lineage] : [];
     } catch (error) {
       const { code, message } = asLogLogError(error);
       if (code === 'UNAVAILABLE') throw error;
@@ -40,21 +80,13 @@ export async function checkNoEarlierCluster(store: ObjectStore, node: NewNode): 
       return [];
     }
   });
-  const lineages = found.flat();
-  if (lineages.length > 0) throw earlierCluster(store.url, lineages, node);
-  if (damage.length === 0) return;
-  const message = `cannot tell whether the archive ${store.url} holds the data of cluster ${node.clusterName}: ${damage[0]}; ${afresh}`;
-  throw new LogLogError('CONFIG_INVALID', message);
+  return { lineages: found.flat(), damage, clusterIds: restorable.map((each) => each.clusterId) };
 }
 
-function earlierCluster(url: string, lineages: readonly number[], node: NewNode): LogLogError {
+function restoreAdvice(url: string, lineages: readonly number[], node: NewNode): string {
   const { id, clusterName, directory } = node;
   // Without --lineage, restore lists the candidates with the time of their last entry.
   const choice = lineages.length === 1 ? ` --lineage ${lineages.join()}` : '';
   const command = `loglog restore ${shellWord(url)}${choice} --data ${shellWord(resolve(directory))} --id ${id} --cluster-name ${clusterName}`;
-  return new LogLogError(
-    'CONFIG_INVALID',
-    `the archive ${url} holds a cluster named ${clusterName}, but ${directory} is empty and no other node has the data; ` +
-      `mount the volume if it is missing; ${afresh}; to recover the data, run this on one node only, and start all nodes: ${command}`,
-  );
+  return `run this on one node only, and start all nodes: ${command}`;
 }

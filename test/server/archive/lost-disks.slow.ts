@@ -1,5 +1,5 @@
 /** Applications that start on empty disks, while their archive holds the data that they had. */
-import { rm } from 'node:fs/promises';
+import { rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { Test } from 'tap';
@@ -85,6 +85,30 @@ t.test('three nodes with a file archive', async (t) => {
   await follow(t, directory, message);
   for (const host of ids.map((id) => startNode(id)))
     t.equal(await outcomeOf(host), 'found: value,order');
+});
+
+t.test('a script without the archive opens the empty disk first', async (t) => {
+  const directory = await temporaryDirectory(t);
+  const data = join(directory, 'loglog-data');
+  const archiveAt = (name: string): Variables => ({
+    LOGLOG_ARCHIVE: pathToFileURL(join(directory, name)).href,
+  });
+  const run = async (variables: Variables): Promise<string> => {
+    const host = start(t, directory, variables);
+    const outcome = await outcomeOf(host);
+    await host.kill();
+    return outcome;
+  };
+  t.equal(await run({ ...archiveAt('archive'), WRITE: '1' }), 'found: value,order');
+  await rm(data, { recursive: true });
+  t.equal(await run({}), 'found:');
+
+  const message = await run(archiveAt('archive'));
+  t.match(message, /^CONFIG_INVALID the archive .* holds another cluster named loglog/);
+  t.equal(await run(archiveAt('new')), 'found:', 'a new prefix keeps the directory');
+  await rename(data, `${data}.aside`);
+  await follow(t, directory, message);
+  t.equal(await run(archiveAt('archive')), 'found: value,order');
 });
 
 t.test('one node with S3', { skip: withoutSeaweed }, async (t) => {
