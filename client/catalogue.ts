@@ -53,8 +53,9 @@ export async function changeLog(
   return log;
 }
 
+/** A node hides the logs that a client may not use, so it never sees their names and logs no denial. */
 export function unknownLog(name: string): LogLogError {
-  const message = `log ${name} does not exist, or this client has no permission for it; see 'loglog logs list'`;
+  const message = `log ${name} does not exist, or this client has no permission for it; see 'loglog logs list'; in an access file or JWT, names are exact, and a prefix ends in *`;
   return new LogLogError('UNKNOWN_LOG', message);
 }
 

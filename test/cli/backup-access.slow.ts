@@ -22,6 +22,9 @@ t.test('a backup fails unless the client may read every log, and its advice work
   t.match(await site.attempt(command), refusal);
   t.equal(await site.run('ls backup/logs'), 'orders', 'the other logs are copied');
   t.match(await site.attempt(`${command} --all`), refusal);
+  t.match(await site.attempt(command.replace('backup backup', 'cat --log audit')), {
+    stderr: /UNKNOWN_LOG .* names are exact, and a prefix ends in \*/,
+  });
   for (const log of ['_default', 'orders'])
     t.has(await site.attempt(`${command} --log ${log}`), { status: 0, stderr: '' });
   t.has(await site.attempt('loglog verify backup --log _default'), { status: 0, stderr: '' });
