@@ -4,7 +4,6 @@ import { access } from 'node:fs/promises';
 import { isUrl } from '../../common/parse/archive-url.js';
 import { printable } from '../../common/printable.js';
 import type { VerifyReport } from '../../index.js';
-import { verifyDirectory } from '../../index.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { VerifiedLog, VerifyOptions } from '../../server/index.js';
 import {
@@ -12,6 +11,7 @@ import {
   systemDisk,
   verifyAll,
   verifyDefaultLog,
+  verifyDirectory,
   verifyNamedLog,
 } from '../../server/index.js';
 import type { JsonOption } from '../shared/command-options.js';
@@ -129,7 +129,9 @@ export async function verifyWithProgress(
   signal: AbortSignal,
 ): Promise<VerifyReport> {
   await checkMigrated(systemDisk, directory);
-  return withProgress('verifying', (onProgress) => verifyDirectory(directory, onProgress, signal));
+  return withProgress('verifying', (onProgress) =>
+    verifyDirectory(systemDisk, directory, onProgress, signal),
+  );
 }
 
 function reportLines(source: string, report: VerifyReport): string[] {

@@ -1,4 +1,5 @@
 /** `loglog verify` for the default log, one named log or all logs of an archive, a backup or a stopped node. */
+import { join, relative } from 'node:path';
 import { LogLogError } from '../../proto/errors.js';
 import type { LogRecord } from '../log/catalogue.js';
 import { enclosingBackup } from './backup-replacement.js';
@@ -6,7 +7,8 @@ import type { SourceEnvironment, Track } from './log-sources.js';
 import { missingLogReason, otherLog, sourceAt, storedLogs, untracked } from './log-sources.js';
 import type { StoredLog } from './named-logs.js';
 import { logLocation, logsInCatalogue, selectLog } from './named-logs.js';
-import type { Examined, VerifyReport } from './verify-directory.js';
+import type { Examined, OnProgress, VerifyReport } from './verify-directory.js';
+import { examineDirectory } from './verify-directory.js';
 
 export interface VerifyOptions {
   /** With `verifyAll`, a lineage of the default log. */
@@ -56,6 +58,37 @@ export async function* verifyAll(
     examined = await examine(environment, source, options);
     return resultOf(undefined, source, examined);
   });
+  yield* withNamedLogs(environment, source, { root, examined }, options);
+}
+
+/** Returns the report of the default log, to whose problems those of the named logs are added. */
+export async function verifyWholeDirectory(
+  environment: SourceEnvironment,
+  directory: string,
+  onProgress: OnProgress = () => {},
+): Promise<VerifyReport> {
+  const own = await examineDirectory(environment.disk, directory, onProgress, environment.signal);
+  const checked = { root: resultOf(undefined, directory, [own]), examined: [own] };
+  const track: Track = (work) => work(onProgress);
+  const problems = [...own.report.problems];
+  for await (const verified of withNamedLogs(environment, directory, checked, { track })) {
+    const { log, location, reports, error } = verified;
+    if (log === undefined || error === undefined) continue;
+    const found = reports.flatMap((report) => report.problems);
+    if (found.length === 0) found.push({ file: '', offset: 0, reason: error.message });
+    const path = relative(directory, location);
+    problems.push(...found.map((problem) => ({ ...problem, file: join(path, problem.file) })));
+  }
+  return { ...own.report, ok: problems.length === 0, problems };
+}
+
+/** Yields the result of the default log, and then verifies each named log. */
+async function* withNamedLogs(
+  environment: SourceEnvironment,
+  source: string,
+  { root, examined }: { readonly root: VerifiedLog; readonly examined: readonly Examined[] },
+  options: VerifyOptions,
+): AsyncGenerator<VerifiedLog> {
   const required = examined.flatMap(requiredLogs);
   // After the default log, so that a running cluster has had the most time to archive a new log.
   const stored = await logsOfSource(environment, source, required);

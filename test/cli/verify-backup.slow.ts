@@ -1,8 +1,9 @@
 /** `loglog verify` without flags checks every log of a backup, a data directory and an archive. */
 import { readdir, readFile, rm, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { join, relative } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import t from 'tap';
+import { verifyDirectory } from '../../index.js';
 import { untilArchived } from '../server/archive/archive-processes.js';
 import { EmbeddedCluster } from '../support/embedded-cluster.js';
 import { temporaryDirectory } from '../support/temporary.js';
@@ -45,7 +46,13 @@ for (const [kind, source, directory] of [
 ] as const) {
   t.test(`a damaged named log fails the check of ${kind}`, async (t) => {
     t.same(await verify(source), { status: 0, stderr: '', logs: 'default true,orders true' });
+    if (source !== url) t.match(await verifyDirectory(source), { ok: true });
     await damageOrder(directory);
+    if (source !== url) {
+      const { ok, problems } = await verifyDirectory(source);
+      t.equal(ok, false);
+      t.ok(problems[0]?.file.startsWith(relative(source, directory)), 'it names the file');
+    }
     const result = await verify(source);
     t.match(result, {
       status: 1,
@@ -67,4 +74,5 @@ t.test('a named log that has lost its manifest, or is missing, fails', async (t)
   t.has(await verify(backup), failure);
   await rm(named, { recursive: true });
   t.match(await verify(backup), { ...failure, stderr: 'is in the catalogue, but missing' });
+  t.match(await verifyDirectory(backup), { ok: false, problems: [{ reason: 'but missing' }] });
 });
