@@ -77,3 +77,19 @@ for (const [how, code] of [
       t.same(outcome, expected, JSON.stringify(options));
     }
   });
+
+t.test('a read asks for the end again until its pages have arrived', async (t) => {
+  const site = await EventSite.start(t, { size: 3 });
+  await site.append(...numbered(30));
+  let received = 0;
+  // As on a slow link, where the reply waits behind the pages.
+  for (const { service } of site.cluster.nodes) {
+    const end = service.end.bind(service);
+    service.end = (...args) => (received < 25 ? new Promise(() => {}) : end(...args));
+  }
+  const slowly = (count: number): Promise<void> => {
+    received = count;
+    return site.cluster.sleep(1000);
+  };
+  t.same(await outcomeOf(site, {}, slowly), [30]);
+});
