@@ -8,7 +8,7 @@ export const restoreMutations: readonly Mutation[] = [
   breaks(covered, 'verify-listed-only', 'verifies only the logs that the source has', [
     'examined.flatMap(requiredLogs)',
     '[]',
-    'verifyAll',
+    'withNamedLogs',
   ]),
   breaks(covered, 'verify-any-lineage', 'accepts an abandoned lineage for the current one', [
     'lineage === null || lineage === identity.lineage',
