@@ -8,8 +8,9 @@ import type { Test } from 'tap';
 import { quiet } from '../../common/logger.js';
 import type { Client, Command, LogLog, Machine } from '../../index.js';
 import { application } from '../records/application.js';
-import { all, text } from '../streams/simulated-streams.js';
+import { all } from '../streams/simulated-streams.js';
 import { until } from '../support/embedded-cluster.js';
+import { billing, storeBillingGroup } from './billing-group.js';
 import type { Release } from './releases.js';
 import { withBullmq } from './releases.js';
 import { patient } from './shop.js';
@@ -19,7 +20,6 @@ import { appendEntry, ownEntriesOf } from './stored-cluster-entries.js';
 const sharedLogs = ['', 'ledger'];
 /** `rooms/` is sharded. */
 const paths = ['chat', 'rooms/1', 'rooms/2', 'rooms/3'];
-const billing = { prefix: 'orders/', attempts: 1, onError() {} };
 const messageBytes = 10_000;
 
 interface SharedLog {
@@ -83,20 +83,7 @@ export class MixedApplication implements AsyncDisposable {
     await streams.shard('rooms/', { logs: 2 });
     await library.Streams.enableTiering(client);
     for (const path of paths) await streams.create(path, { contentType: 'application/json' });
-    for (const path of ['orders/good', 'orders/bad']) {
-      await streams.create(path, text);
-      await streams.append(path, `first of ${path}`);
-    }
-    const worker = await streams.consume('billing', billing, ({ path }) => {
-      // The stack would be stored, with the paths of this host.
-      if (path === 'orders/bad') throw Object.assign(new Error('card declined'), { stack: '' });
-    });
-    await until('the backlog', async () => {
-      const [group] = await streams.groups.list();
-      return group?.parked === 1 && group.pending + group.leased === 0 && !group.scanning;
-    });
-    await worker.close();
-    await streams.append('orders/good', ', second');
+    await storeBillingGroup(streams);
   }
 
   /** The stores of the application's machines are in `directory`. */

@@ -8,12 +8,12 @@ import { until } from '../support/embedded-cluster.js';
 import { threadAtFullSize } from '../support/sizes.js';
 import { application } from '../records/application.js';
 import { addBacklog, backlogOf, nextFence } from '../records/backlog.js';
-import { all, text } from '../streams/simulated-streams.js';
+import { all } from '../streams/simulated-streams.js';
+import { billing, storeBillingGroup } from './billing-group.js';
 import type { Release, Version } from './releases.js';
 import { isAtLeast, withBullmq } from './releases.js';
 
 const options = { segmentBytesMax: 256 * 1024, handleSignals: false, logger: quiet };
-const billing = { prefix: 'orders/', attempts: 1, onError() {} };
 
 export interface Jobs {
   readonly backlog: string;
@@ -26,20 +26,7 @@ async function firstOffsetOf({ node }: LogLog): Promise<number> {
 
 /** Leaves a group with one parked stream and one pending append, and a schedule. */
 async function storeBackgroundWork({ streams }: LogLog): Promise<void> {
-  for (const path of ['orders/good', 'orders/bad']) {
-    await streams.create(path, text);
-    await streams.append(path, `first of ${path}`);
-  }
-  const worker = await streams.consume('billing', billing, ({ path }) => {
-    // The stack would be stored, with the paths of this host.
-    if (path === 'orders/bad') throw Object.assign(new Error('card declined'), { stack: '' });
-  });
-  await until('the backlog', async () => {
-    const [group] = await streams.groups.list();
-    return group?.parked === 1 && group.pending + group.leased === 0 && !group.scanning;
-  });
-  await worker.close();
-  await streams.append('orders/good', ', second');
+  await storeBillingGroup(streams);
   await (await streams.schedule('report', '@yearly', () => {})).close();
 }
 
