@@ -17,7 +17,12 @@ import { canMount } from '../../system/nemesis/namespace.js';
 import { readText } from '../../project/repository.js';
 import { contentsOf, UserProcess } from './user-process.js';
 
-const lost = { code: 'DISK_FAILED', message: /was deleted or moved, or its files were replaced/ };
+/** A node that is writing can notice the loss of its segment before that of the directory. */
+const lost = {
+  code: 'DISK_FAILED',
+  message:
+    /was deleted or moved, or its files were replaced|\.segment was deleted, moved or replaced/,
+};
 
 const manualRevert = /^ *(test -d \/mnt\/copy.*)$/m.exec(
   readText('docs/operations/backup-and-recovery.md'),
