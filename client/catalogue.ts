@@ -5,7 +5,7 @@ import { checkLogName } from '../proto/logs.js';
 import { explained, reasonOf, sleep } from '../common/call-scope.js';
 import type { Route } from './calls.js';
 import { ask } from './calls.js';
-import type { ClusterView } from './cluster-view.js';
+import type { ClusterView } from './cluster/cluster-view.js';
 import { attemptMs, slowAttemptMs } from './timing.js';
 
 /** How often a creation or move is checked for completion. */

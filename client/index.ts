@@ -8,13 +8,12 @@ export type { ListLogsReply, LogInfo, LogRetention } from '../proto/logs.js';
 export type {
   CursorPosition,
   EndReply,
-  LeaderChange,
   MemberChange,
-  NodeStatus,
   Page,
   TransferReply,
   TrimReply,
 } from '../proto/service.js';
+export type { LeaderChange, NodeStatus } from '../proto/node-status.js';
 export type { Bytes } from './arguments.js';
 export type { CallOptions } from '../common/call-scope.js';
 export type { ClusterStatus, ReachableNode, UnreachableNode } from './calls.js';

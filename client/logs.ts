@@ -8,7 +8,7 @@ import { callOptionTypes, timeoutMsMax } from '../common/call-scope.js';
 import type { Route } from './calls.js';
 import { routeTo } from './calls.js';
 import { changeLog, createLog, deleteLog, findLog, listLogs, moveCompleted } from './catalogue.js';
-import type { ClusterView } from './cluster-view.js';
+import type { ClusterView } from './cluster/cluster-view.js';
 
 /** Options of `logs.create`. */
 export interface CreateLogOptions extends CallOptions {

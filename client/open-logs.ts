@@ -1,7 +1,7 @@
 /** The clients of named logs that share the connections of one client of the default log. */
 import { checkLogName } from '../proto/logs.js';
-import type { ClusterView } from './cluster-view.js';
-import { NamedLogView } from './named-log-view.js';
+import type { ClusterView } from './cluster/cluster-view.js';
+import { NamedLogView } from './cluster/named-log-view.js';
 
 interface OpenLog<LogClient> {
   readonly name: string;

@@ -4,7 +4,7 @@ import type { RelayReply, RelayRight } from '../proto/relay.js';
 import { checkRelayed } from '../proto/relay.js';
 import type { Scope } from '../common/call-scope.js';
 import { reasonOf } from '../common/call-scope.js';
-import type { ClusterView } from './cluster-view.js';
+import type { ClusterView } from './cluster/cluster-view.js';
 import type { WatchedCall } from './health/node-health.js';
 
 export interface RelayCall {

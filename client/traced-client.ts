@@ -5,7 +5,7 @@ import type { Page } from '../proto/service.js';
 import type { Bytes } from './arguments.js';
 import type { ClientOptions } from './client.js';
 import { Client, createClient, defaultLogView } from './client.js';
-import type { ClusterView } from './cluster-view.js';
+import type { ClusterView } from './cluster/cluster-view.js';
 import type { Appended } from './write/outgoing-batch.js';
 import type { PageOptions } from './read/pages.js';
 import type { AppendOptions } from './write/writer.js';

@@ -1,7 +1,7 @@
 /** Presents the readiness of a node as the named checks of its probes. */
 import { LogLogError } from '../proto/errors.js';
 import { nodeState } from '../proto/node-state.js';
-import type { NodeStatus } from '../proto/service.js';
+import type { NodeStatus } from '../proto/node-status.js';
 
 export interface Check {
   readonly name: string;

@@ -5,7 +5,7 @@ import type { Client } from '../client/client.js';
 import type { Logger } from '../common/logger.js';
 import { systemClock } from '../common/system.js';
 import { asLogLogError, LogLogError } from '../proto/errors.js';
-import type { NodeStatus } from '../proto/service.js';
+import type { NodeStatus } from '../proto/node-status.js';
 
 const retryMs = 1000;
 

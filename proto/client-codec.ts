@@ -8,10 +8,7 @@ import type { MessageParts } from './message-parts.js';
 import type * as Wire from './messages.js';
 import { message, schema, withoutEmpty } from './schema.js';
 import type {
-  NodeAddress,
-  NodeStatus,
   Page,
-  Role,
   StagedBody,
   StageHello,
   StageReply,
@@ -20,6 +17,7 @@ import type {
   WriteHello,
   WriteReply,
 } from './service.js';
+import type { NodeAddress, NodeStatus, Role } from './node-status.js';
 import type { Codec } from './wire.js';
 import { bytesToHex, hexToBytes, malformed, required, WireEnum } from './wire.js';
 

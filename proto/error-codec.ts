@@ -3,7 +3,7 @@ import type { ErrorCode, LeaderHint, Outcome, Retry } from './errors.js';
 import { errorCodes, LogLogError } from './errors.js';
 import type * as Wire from './messages.js';
 import { message, withoutEmpty } from './schema.js';
-import type { LeaderChange } from './service.js';
+import type { LeaderChange } from './node-status.js';
 import type { Codec, Sparse } from './wire.js';
 import { WireEnum } from './wire.js';
 

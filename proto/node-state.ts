@@ -2,7 +2,7 @@
  * Decides what the status of a node means. The probes, `loglog health`, `loglog status`, the console and the client all
  * derive their answers from `nodeState`. docs/operations/monitoring.md#node-states shows the same table.
  */
-import type { NodeStatus } from './service.js';
+import type { NodeStatus } from './node-status.js';
 
 /**
  * What a node can still do under each condition. Clients avoid a node at once, because that is cheap. Readiness ends only

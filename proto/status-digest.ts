@@ -4,7 +4,7 @@
  * announcement, or computes another digest, requests the status.
  */
 import { crc32 } from 'node:zlib';
-import type { NodeStatus } from './service.js';
+import type { NodeStatus } from './node-status.js';
 
 /** The first four bytes of an announcement. The digest follows in big-endian order. */
 const marker = 'LLs1';

@@ -1,7 +1,7 @@
 /** `loglog cursors`: lists the named cursors and their lag. */
 import type { Command } from 'commander';
-import { consumersIn, namedLogsOf } from '../../console/backend/checks/consumer-lags.js';
-import type { Consumers } from '../../console/backend/console-messages.js';
+import { consumersIn, namedLogsOf } from '../../client/checks/consumer-lags.js';
+import type { Consumers } from '../../client/checks/consumer-rows.js';
 import type { Client } from '../../index.js';
 import { isConsumerCursor } from '../../proto/protective-cursors.js';
 import type { ClusterOptions, JsonOption } from '../shared/command-options.js';

@@ -4,15 +4,10 @@ import { Option } from 'commander';
 import { printable } from '../../common/printable.js';
 import type { Client, ClusterStatus } from '../../index.js';
 import { LogLogError } from '../../proto/errors.js';
-import type { LogsCheck } from '../../console/backend/checks/catalogue-checks.js';
-import {
-  dataProblems,
-  noLogs,
-  notes,
-  zoneProblems,
-} from '../../console/backend/checks/catalogue-checks.js';
-import { severityOf } from '../../console/backend/checks/finding-kinds.js';
-import { spaceFindings } from '../../console/backend/checks/space-findings.js';
+import type { LogsCheck } from '../../client/checks/catalogue-checks.js';
+import { dataProblems, noLogs, notes, zoneProblems } from '../../client/checks/catalogue-checks.js';
+import { severityOf } from '../../client/checks/finding-kinds.js';
+import { spaceFindings } from '../../client/checks/space-findings.js';
 import { checkLogs, checkSelectedLog } from './status/cluster-check.js';
 import { healthFailure, healthOf, readinessFailure } from './status/health-report.js';
 import type { ClusterOptions, JsonOption } from '../shared/command-options.js';

@@ -1,6 +1,6 @@
 /** `loglog members`: shows and changes who is in the cluster. */
 import type { Command } from 'commander';
-import { defaultLogRisks } from '../../console/backend/checks/zone-checks.js';
+import { defaultLogRisks } from '../../client/checks/zone-checks.js';
 import { splitList } from '../../common/parse/address.js';
 import type { Client, ClusterStatus, MemberChange } from '../../index.js';
 import type { ClusterOptions, JsonOption } from '../shared/command-options.js';

@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import { access } from 'node:fs/promises';
 import { join } from 'node:path';
 import { systemClock, systemRandom } from '../../common/system.js';
-import { findShardStore } from '../../embed/salvage/stored-state.js';
+import { findShardStore } from './salvage/stored-state.js';
 import { LogLogError } from '../../proto/errors.js';
 import type {
   RecoverableLog,

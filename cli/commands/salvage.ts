@@ -2,8 +2,8 @@
 import { Command } from 'commander';
 import { parsePath } from '../../common/paths.js';
 import { printable } from '../../common/printable.js';
-import type { Salvaged } from '../../embed/salvage.js';
-import { salvage } from '../../embed/salvage.js';
+import type { Salvaged } from './salvage/salvage-logs.js';
+import { salvage } from './salvage/salvage-logs.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { JsonOption } from '../shared/command-options.js';
 import { examples, jsonOption, parseBytes, parseLogName } from '../shared/command-options.js';

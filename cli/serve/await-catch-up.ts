@@ -1,6 +1,6 @@
 /** When `loglog serve` tells systemd that it has started. */
 import type { Clock } from '../../common/clock.js';
-import type { NodeStatus } from '../../proto/service.js';
+import type { NodeStatus } from '../../proto/node-status.js';
 
 const pollMs = 100;
 

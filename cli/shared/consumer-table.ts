@@ -1,6 +1,6 @@
 /** How `loglog status` and `loglog cursors` show the lag of consumers. */
 import { formatElapsed, formatSize } from '../../common/wording.js';
-import type { Consumers } from '../../console/backend/console-messages.js';
+import type { Consumers } from '../../client/checks/consumer-rows.js';
 import type { CursorLag } from '../../proto/cursor-lag.js';
 import { formatTable } from './output.js';
 

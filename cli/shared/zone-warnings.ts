@@ -1,6 +1,6 @@
 /** Warns when a command leaves a log that would lose its quorum with one zone. */
-import type { ZoneRisk } from '../../console/backend/checks/zone-checks.js';
-import { namedLogRisks, riskLines, withZones } from '../../console/backend/checks/zone-checks.js';
+import type { ZoneRisk } from '../../client/checks/zone-checks.js';
+import { namedLogRisks, riskLines, withZones } from '../../client/checks/zone-checks.js';
 import type { CallOptions } from '../../common/call-scope.js';
 import type { Client, ListLogsReply, LogInfo } from '../../index.js';
 import type { Move } from '../../common/log-plans.js';

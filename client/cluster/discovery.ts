@@ -11,7 +11,7 @@
 import type { Logger } from '../../common/logger.js';
 import type { LogLogError } from '../../proto/errors.js';
 import { asLogLogError } from '../../proto/errors.js';
-import type { NodeStatus } from '../../proto/service.js';
+import type { NodeStatus } from '../../proto/node-status.js';
 import type { StatusRequests } from '../health/status-requests.js';
 import { stallMsMax, unreachableMs } from '../timing.js';
 import { ClusterIdentity } from './cluster-identity.js';

@@ -1,7 +1,7 @@
 /** The newest leader that a client has heard of, and the explanation when it has none to use. */
 import type { Logger } from '../../common/logger.js';
 import { LogLogError } from '../../proto/errors.js';
-import type { LeaderChange, NodeStatus } from '../../proto/service.js';
+import type { LeaderChange, NodeStatus } from '../../proto/node-status.js';
 
 export interface KnownLeader {
   readonly id?: string;

@@ -1,7 +1,8 @@
 /** The members of a log, and the address at which this client reaches each. */
 import type { Logger } from '../../common/logger.js';
 import { withKind } from '../../common/logger.js';
-import type { ChangeMembersReply, NodeAddress } from '../../proto/service.js';
+import type { ChangeMembersReply } from '../../proto/service.js';
+import type { NodeAddress } from '../../proto/node-status.js';
 
 interface KnownAddress {
   readonly address: string;

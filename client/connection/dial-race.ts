@@ -8,7 +8,7 @@
 import { untilAborted } from '../../common/call-scope.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
 import { unreachable } from '../../proto/grpc.js';
-import type { NodeStatus } from '../../proto/service.js';
+import type { NodeStatus } from '../../proto/node-status.js';
 import { attemptMs, checkMs, slowAttemptMs } from '../timing.js';
 import type { Dialler, DialStage, Session } from './network.js';
 

@@ -1,6 +1,6 @@
 /** Decides from a status reply whether a new session might lead to a better process than the current one. */
 import { LogLogError } from '../../proto/errors.js';
-import type { NodeStatus } from '../../proto/service.js';
+import type { NodeStatus } from '../../proto/node-status.js';
 
 /**
  * - `misdirected`: another node or cluster answers. A proxy or NAT may be the cause, so the address is dialled again.

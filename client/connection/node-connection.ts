@@ -18,7 +18,8 @@ import { asLogLogError, assert, LogLogError } from '../../proto/errors.js';
 import { unreachable } from '../../proto/grpc.js';
 import type { NodeApi } from '../../proto/methods.js';
 import { forwardUnary } from '../../proto/methods.js';
-import type { NodeStatus, UploadHandlers, UploadStream } from '../../proto/service.js';
+import type { UploadHandlers, UploadStream } from '../../proto/service.js';
+import type { NodeStatus } from '../../proto/node-status.js';
 import { statusDigest } from '../../proto/status-digest.js';
 import {
   attemptMs,

@@ -11,7 +11,7 @@ import type { Clock, Timer } from '../../common/clock.js';
 import { Metronome } from '../../common/metronome.js';
 import { LogLogError } from '../../proto/errors.js';
 import { nodeState } from '../../proto/node-state.js';
-import type { NodeStatus } from '../../proto/service.js';
+import type { NodeStatus } from '../../proto/node-status.js';
 import { checkMs, slowCheckMs } from '../timing.js';
 import { LargeUploads } from './large-uploads.js';
 import type { TransferSource } from './transfers.js';

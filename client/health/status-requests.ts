@@ -2,7 +2,7 @@
 import { Scope, untilAborted } from '../../common/call-scope.js';
 import type { Clock, Timer } from '../../common/clock.js';
 import { LogLogError } from '../../proto/errors.js';
-import type { NodeStatus } from '../../proto/service.js';
+import type { NodeStatus } from '../../proto/node-status.js';
 import { checkMs, stallMsMax, unreachableMs } from '../timing.js';
 import type { Connection } from '../transport/transport.js';
 

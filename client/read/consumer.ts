@@ -14,7 +14,7 @@ import { keepingAlive } from '../../common/keep-alive.js';
 import { pointAfter } from '../../proto/batch.js';
 import { BatchReader } from '../../proto/batch-reader.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
-import type { ClusterView } from '../cluster-view.js';
+import type { ClusterView } from '../cluster/cluster-view.js';
 import { saveCursor } from './cursor.js';
 
 const saveIntervalMs = 1000;

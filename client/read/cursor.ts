@@ -10,7 +10,7 @@ import { checkOffset } from '../arguments.js';
 import type { CallOptions, Within } from '../../common/call-scope.js';
 import { callOptionTypes } from '../../common/call-scope.js';
 import { ask } from '../calls.js';
-import type { ClusterView } from '../cluster-view.js';
+import type { ClusterView } from '../cluster/cluster-view.js';
 import { internal } from '../internal.js';
 import { stallMsMax } from '../timing.js';
 

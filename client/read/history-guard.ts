@@ -3,7 +3,7 @@ import type { Batch } from '../../proto/batch.js';
 import type { ChainPoint } from '../../proto/chain-point.js';
 import { adjoins, pointAfter } from '../../proto/batch.js';
 import { LogLogError } from '../../proto/errors.js';
-import { lineagesDiffer } from '../../proto/service.js';
+import { lineagesDiffer } from '../../proto/lineage.js';
 
 export class HistoryGuard {
   /** The only lineage that the caller accepts, if it named one. */

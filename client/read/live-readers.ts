@@ -2,7 +2,7 @@
 import { Scope } from '../../common/call-scope.js';
 import { sharedAcrossCopies } from '../../proto/copies.js';
 import { LogLogError } from '../../proto/errors.js';
-import type { Environment } from '../cluster-view.js';
+import type { Environment } from '../cluster/cluster-view.js';
 
 export class LiveReaders {
   /** Set by `end`. From then on, a loop of long polls no longer keeps the process alive. */

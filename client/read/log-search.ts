@@ -7,7 +7,7 @@ import { entriesOf } from '../../proto/entries.js';
 import { asLogLogError } from '../../proto/errors.js';
 import type { EndReply } from '../../proto/service.js';
 import type { LogBounds, ReadableEnd, Route } from '../calls.js';
-import type { ClusterView } from '../cluster-view.js';
+import type { ClusterView } from '../cluster/cluster-view.js';
 import { HistoryGuard } from './history-guard.js';
 import { readPage, verifyPage } from './pages.js';
 

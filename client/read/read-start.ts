@@ -5,7 +5,7 @@ import { machineNameIn } from '../../proto/machine-entries.js';
 import { coversGap } from '../../proto/space.js';
 import type { LogBounds, ReadableEnd } from '../calls.js';
 import { routeTo } from '../calls.js';
-import type { ClusterView } from '../cluster-view.js';
+import type { ClusterView } from '../cluster/cluster-view.js';
 import { readCursors, saveCursor } from './cursor.js';
 import { HistoryGuard } from './history-guard.js';
 import { LogSearch } from './log-search.js';

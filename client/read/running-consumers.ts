@@ -2,7 +2,7 @@
 import type { Limits } from '../../common/call-scope.js';
 import { withinLimits } from '../../common/call-scope.js';
 import { sharedAcrossCopies } from '../../proto/copies.js';
-import type { ClusterView, Environment } from '../cluster-view.js';
+import type { ClusterView, Environment } from '../cluster/cluster-view.js';
 import type { Consumer } from './consumer.js';
 
 /** How long a shutdown waits for the current entries, as it does for running jobs. */

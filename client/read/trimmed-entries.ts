@@ -4,7 +4,7 @@
  */
 import { LogLogError } from '../../proto/errors.js';
 import { ask } from '../calls.js';
-import type { ClusterView } from '../cluster-view.js';
+import type { ClusterView } from '../cluster/cluster-view.js';
 
 const attemptTimeoutMs = 5000;
 

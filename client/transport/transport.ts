@@ -1,6 +1,6 @@
 /** How a client reaches a node. */
 import type { NodeApi } from '../../proto/methods.js';
-import type { NodeStatus } from '../../proto/service.js';
+import type { NodeStatus } from '../../proto/node-status.js';
 
 /** Connects when it is first used, and again after every failure. */
 export interface Connection {

@@ -11,9 +11,9 @@ import type {
   WriteHello,
   WriteReply,
 } from '../../proto/service.js';
-import { protocolVersions } from '../../proto/service.js';
+import { protocolVersions } from '../../proto/versions.js';
 import { Backoff } from '../../common/call-scope.js';
-import type { ClusterView } from '../cluster-view.js';
+import type { ClusterView } from '../cluster/cluster-view.js';
 import type { KnownLeader } from '../cluster/leader-tracker.js';
 import { checkMs } from '../timing.js';
 import { isCutByProxy } from '../transport/proxy-errors.js';

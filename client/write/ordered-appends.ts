@@ -6,7 +6,7 @@
 import { Scope } from '../../common/call-scope.js';
 import { keepingAlive } from '../../common/keep-alive.js';
 import { LogLogError } from '../../proto/errors.js';
-import type { ClusterView } from '../cluster-view.js';
+import type { ClusterView } from '../cluster/cluster-view.js';
 import type { Appended } from './outgoing-batch.js';
 import { noConditions, Submission } from './outgoing-batch.js';
 import { Producer } from './producer.js';

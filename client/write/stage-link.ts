@@ -9,8 +9,8 @@ import type {
   StageReply,
   UploadStream,
 } from '../../proto/service.js';
-import { protocolVersions } from '../../proto/service.js';
-import type { ClusterView } from '../cluster-view.js';
+import { protocolVersions } from '../../proto/versions.js';
+import type { ClusterView } from '../cluster/cluster-view.js';
 import { slowCheckMs } from '../timing.js';
 
 /** Bytes queued for a node that does not keep up. Beyond this the leader sends it the bodies. */

@@ -2,12 +2,13 @@
  * What the page and the server exchange over the WebSocket, as JSON. Both come from the same build, so this is not a
  * public interface. The page opens queries, and requests each further result when it has processed the previous one.
  */
+import type { Consumers } from '../../client/checks/consumer-rows.js';
 import type { DataKind } from '../../common/data-kind.js';
 import type { GroupLag } from '../../common/group-lag.js';
 import type { LogCondition, NodeRole, Retention } from '../../common/wording.js';
 import type { QueueSummary } from '../../proto/job-summary.js';
 import type { SpaceStatus } from '../../proto/space.js';
-import type { FindingKind } from './checks/finding-kinds.js';
+import type { FindingKind } from '../../client/checks/finding-kinds.js';
 
 /** Entries in one view of a log, streams in one page of the list, and matches of one search. */
 export const rowsMax = 100;
@@ -168,17 +169,6 @@ export interface CursorRow {
   readonly lagBytes: number;
   /** Absent for the consumer of a stream. */
   readonly oldestWaitMs?: number;
-}
-
-export interface ConsumerRow extends Required<CursorRow> {
-  /** Null for the default log. */
-  readonly log: string | null;
-}
-
-export interface Consumers {
-  readonly rows: readonly ConsumerRow[];
-  /** The logs that did not answer. */
-  readonly unchecked: readonly ConsumerRow['log'][];
 }
 
 export interface Position {

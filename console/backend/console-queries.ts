@@ -12,7 +12,7 @@ import type { Sources } from './cluster-overview.js';
 import { ClusterSurvey } from './cluster-overview.js';
 import type { InputOf, Overview, QueryName, ResultOf } from './console-messages.js';
 import { rowsMax } from './console-messages.js';
-import { consumersIn, namedLogsOf } from './checks/consumer-lags.js';
+import { consumersIn, namedLogsOf } from '../../client/checks/consumer-lags.js';
 import { GroupBrowser } from './group-browser.js';
 import { LogBrowser } from './log-browser.js';
 import { RecordBrowser } from './record-browser.js';

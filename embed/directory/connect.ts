@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { withinLimits } from '../../common/call-scope.js';
 import type { Client } from '../../client/client.js';
-import type { Environment } from '../../client/cluster-view.js';
+import type { Environment } from '../../client/cluster/cluster-view.js';
 import { createTracedClient } from '../../client/traced-client.js';
 import { remoteService } from '../../client/transport/remote-service.js';
 import type { Transport } from '../../client/transport/transport.js';

@@ -1,6 +1,6 @@
 /** Keeps a process that omits options from running the node of a data directory as something else. */
 import { LogLogError } from '../../proto/errors.js';
-import type { NodeStatus } from '../../proto/service.js';
+import type { NodeStatus } from '../../proto/node-status.js';
 import type { Disk } from '../../server/disk/disk.js';
 import { keepingId, keepingName, restoreAdvice } from '../../server/identity/directory.js';
 import { loadIdentity } from '../../server/identity/identity.js';

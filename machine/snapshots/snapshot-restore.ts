@@ -21,7 +21,7 @@ import { pointAfter } from '../../proto/batch.js';
 import type { Entry } from '../../proto/entries.js';
 import { asLogLogError, assert, LogLogError } from '../../proto/errors.js';
 import { tombstoneOf } from '../../proto/protective-cursors.js';
-import { lineagesDiffer } from '../../proto/service.js';
+import { lineagesDiffer } from '../../proto/lineage.js';
 import { coversGap } from '../../proto/space.js';
 import type { CommandCodec } from '../command.js';
 import { pointAt } from '../provenance.js';

@@ -1,5 +1,5 @@
 /** Explains why configured nodes and members do not vote. */
-import type { NonVoter } from '../../proto/service.js';
+import type { NonVoter } from '../../proto/node-status.js';
 import type { ClusterAnswer, Neighbours } from '../identity/bootstrap.js';
 import type { NodeId } from '../raft/types.js';
 import type { Replica } from '../replica/replica.js';

@@ -9,7 +9,7 @@
  */
 import type { Clock } from '../../common/clock.js';
 import { splitAddress } from '../../common/parse/address.js';
-import type { Impairment } from '../../proto/service.js';
+import type { Impairment } from '../../proto/node-status.js';
 import type { AddressResult, HostReport } from '../peers/host-report.js';
 import type { NodeId } from '../raft/types.js';
 import type { Replica } from '../replica/replica.js';

@@ -3,7 +3,7 @@ import { expiryOf } from '../../common/certificate-expiry.js';
 import type { Certificates } from '../../common/certificates.js';
 import type { LiveFiles } from '../../common/live-files.js';
 import type { Metrics } from '../../common/metrics.js';
-import type { NodeResources } from '../../proto/service.js';
+import type { NodeResources } from '../../proto/node-status.js';
 import type { Volume } from '../../common/volume.js';
 
 const refreshMs = 5000;

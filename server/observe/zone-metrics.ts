@@ -2,7 +2,8 @@
 import type { Metrics } from '../../common/metrics.js';
 import { Zones } from '../../common/zones.js';
 import type { CatalogueService } from '../../proto/logs.js';
-import type { LogLogService, NodeStatus } from '../../proto/service.js';
+import type { LogLogService } from '../../proto/service.js';
+import type { NodeStatus } from '../../proto/node-status.js';
 
 type Source = Pick<LogLogService & CatalogueService, 'status' | 'listLogs'>;
 

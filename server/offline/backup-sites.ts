@@ -10,7 +10,7 @@
  */
 import { join } from 'node:path';
 import { LogLogError } from '../../proto/errors.js';
-import { lineagesDiffer } from '../../proto/service.js';
+import { lineagesDiffer } from '../../proto/lineage.js';
 import type { Disk } from '../disk/disk.js';
 import { encodeEnvelope, readEnvelope, replaceFile } from '../disk/json-file.js';
 import { loadIdentity } from '../identity/identity.js';

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import type { Logger } from '../../common/logger.js';
 import { withKind } from '../../common/logger.js';
 import { assert, LogLogError } from '../../proto/errors.js';
-import type { RepairCounters } from '../../proto/service.js';
+import type { RepairCounters } from '../../proto/node-status.js';
 import type { Disk } from '../disk/disk.js';
 import { dropCheckpointsAfter } from '../log/checkpoint.js';
 import type { Corruption } from '../log/corruption.js';

@@ -1,7 +1,7 @@
 /** The members of the cluster, their client addresses, and the leader as far as this node knows. */
 import type { LeaderHint, Outcome } from '../../proto/errors.js';
 import { LogLogError } from '../../proto/errors.js';
-import type { LeaderChange, NodeAddress } from '../../proto/service.js';
+import type { LeaderChange, NodeAddress } from '../../proto/node-status.js';
 import type { Member, Membership, NodeId } from '../raft/types.js';
 
 export class Members {

@@ -1,5 +1,5 @@
 /** What a node tells the application that embeds it. */
-import type { LeaderChange } from '../../proto/service.js';
+import type { LeaderChange } from '../../proto/node-status.js';
 
 export type NodeEvent =
   | { readonly type: 'leader'; readonly change: LeaderChange }

@@ -7,7 +7,7 @@
 import type { Clock } from '../../common/clock.js';
 import { withKind } from '../../common/logger.js';
 import { LogLogError } from '../../proto/errors.js';
-import type { RepairCounters } from '../../proto/service.js';
+import type { RepairCounters } from '../../proto/node-status.js';
 import type { Disk } from '../disk/disk.js';
 import type { Directory } from '../identity/directory.js';
 import { salvageAdvice } from '../identity/directory.js';

@@ -6,7 +6,7 @@
  * the batches do. While the log grows, a follower therefore times a ReadIndex request until it can serve the offset in the
  * reply. Time is counted in Raft ticks, so a pause of the process is no impairment. Safety does not depend on any of this.
  */
-import type { Impairment } from '../../proto/service.js';
+import type { Impairment } from '../../proto/node-status.js';
 import type { Raft } from '../raft/raft.js';
 import type { LogSettings } from '../settings/log-settings.js';
 import { electionTicks } from './create-raft.js';

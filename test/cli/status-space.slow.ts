@@ -4,7 +4,7 @@ import t from 'tap';
 import { checkLogs } from '../../cli/commands/status/cluster-check.js';
 import { problemIn, statusJson, statusLines } from '../../cli/commands/status/status-report.js';
 import { internal } from '../../client/internal.js';
-import { spaceIn } from '../../console/backend/checks/log-checks.js';
+import { spaceIn } from '../../client/checks/log-checks.js';
 import { quiet } from '../../common/logger.js';
 import type { NodeOptions } from '../../index.js';
 import { Streams } from '../../index.js';

@@ -1,7 +1,7 @@
 import t from 'tap';
 import { parseAddresses } from '../../client/arguments.js';
 import { Backoff } from '../../common/call-scope.js';
-import { ClusterView } from '../../client/cluster-view.js';
+import { ClusterView } from '../../client/cluster/cluster-view.js';
 import { verifyPage } from '../../client/read/pages.js';
 import { LogLogError } from '../../proto/errors.js';
 import { headerBytes } from '../../proto/limits.js';

@@ -1,9 +1,9 @@
 /** Nodes in memory that behave like LogLog's, and misbehave when a test asks them to. */
-import type { Environment } from '../../client/cluster-view.js';
+import type { Environment } from '../../client/cluster/cluster-view.js';
 import type { Clock } from '../../common/clock.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { Transport } from '../../client/transport/transport.js';
-import type { NodeStatus } from '../../proto/service.js';
+import type { NodeStatus } from '../../proto/node-status.js';
 import { FakeLog } from './fake-log.js';
 import { FakeNode } from './fake-node.js';
 import { seededRandom } from '../../testing/seeded-random.js';

@@ -1,6 +1,6 @@
 import t from 'tap';
 import { createClient } from '../../client/client.js';
-import type { Environment } from '../../client/cluster-view.js';
+import type { Environment } from '../../client/cluster/cluster-view.js';
 import type { Level } from '../../client/write/fan-out.js';
 import { FanOut, pauseMsMax } from '../../client/write/fan-out.js';
 import { seededRandom } from '../../testing/seeded-random.js';

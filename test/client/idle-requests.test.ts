@@ -5,7 +5,7 @@ import type { Connection } from '../../client/transport/transport.js';
 import { LogLogError } from '../../proto/errors.js';
 import { ProcessClock } from '../../testing/process-clock.js';
 import { SimulatedCluster } from '../../testing/simulated-cluster.js';
-import { ClusterView } from '../../client/cluster-view.js';
+import { ClusterView } from '../../client/cluster/cluster-view.js';
 import { FakeCluster } from './fake-cluster.js';
 
 t.test('an idle client sends no requests while its token is rejected', async (t) => {

@@ -1,10 +1,10 @@
 /** Addresses that lead to more than one cluster. */
 import t from 'tap';
-import { ClusterView } from '../../client/cluster-view.js';
+import { ClusterView } from '../../client/cluster/cluster-view.js';
 import { quiet } from '../../common/logger.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { NodeApi } from '../../proto/methods.js';
-import type { NodeStatus } from '../../proto/service.js';
+import type { NodeStatus } from '../../proto/node-status.js';
 import { FakeCluster } from './fake-cluster.js';
 
 const { signal } = new AbortController();

@@ -7,7 +7,7 @@ import {
 } from '../../client/write/producer.js';
 import type { Ticket, Writer } from '../../client/write/writer.js';
 import { entryBytesMax, entryLengthBytes, nameBytesMax } from '../../proto/limits.js';
-import { protocolVersions } from '../../proto/service.js';
+import { protocolVersions } from '../../proto/versions.js';
 import { FakeCluster } from './fake-cluster.js';
 import { clientOf, dataBatches, entriesIn, numbered } from './helpers.js';
 

@@ -1,7 +1,7 @@
 /** The directory of `open()` in stored-release.ts: background work from 0.3.0, reclaiming from 0.4.0, jobs from 0.5.0. */
 import type { Test } from 'tap';
 import { quiet } from '../../common/logger.js';
-import { spaceIn } from '../../console/backend/checks/log-checks.js';
+import { spaceIn } from '../../client/checks/log-checks.js';
 import type { LogLog } from '../../index.js';
 import { open } from '../../index.js';
 import { until } from '../support/embedded-cluster.js';

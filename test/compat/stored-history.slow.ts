@@ -11,7 +11,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Test } from 'tap';
 import t from 'tap';
 import { quiet } from '../../common/logger.js';
-import { spaceIn } from '../../console/backend/checks/log-checks.js';
+import { spaceIn } from '../../client/checks/log-checks.js';
 import type { Client, Command } from '../../index.js';
 import { connect, Machine, Node, open, Streams } from '../../index.js';
 import { peerVersions } from '../../server/raft/types.js';

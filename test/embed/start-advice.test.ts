@@ -3,7 +3,7 @@ import { cp, readdir, rm, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
 import { quiet } from '../../common/logger.js';
-import { salvage } from '../../embed/salvage.js';
+import { salvage } from '../../cli/commands/salvage/salvage-logs.js';
 import { Machine, Node, open } from '../../index.js';
 import { StoreFailure } from '../../machine/failures.js';
 import { toDiskError } from '../../server/disk/system-errors.js';

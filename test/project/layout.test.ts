@@ -39,7 +39,7 @@ const directions: readonly (readonly [of: RegExp, mayImport: RegExp])[] = [
   [/^host\//, /^(proto|common|client|machine|host)\//],
   [/^testing\//, /^(proto|common|server|client|machine|testing)\//],
   [
-    /^streams\/(http\/|socket-io\/|(streams|streams-options|open-streams|resumable)\.ts$)/,
+    /^streams\/(checks\/|http\/|socket-io\/|(streams|streams-options|open-streams|resumable)\.ts$)/,
     /^(proto|common|client|machine|host|streams)\//,
   ],
   [
@@ -73,9 +73,11 @@ const directions: readonly (readonly [of: RegExp, mayImport: RegExp])[] = [
     /^cli\/serve\/http-thread/,
     /^((cli|client|proto|common|embed\/(link|thread))\/|(server\/(index|node\/streams-security)|index)\.ts$)/,
   ],
+  // Salvage reads the stores of a stopped node.
+  [/^cli\/commands\/salvage\//, /^((cli|proto|common|machine|streams)\/|server\/index\.ts$)/],
   [
     /^cli\//,
-    /^((cli|console|client|proto|common)\/|(server\/index|streams\/(entry-decoder|state\/json-syntax)|records\/inspector|embed\/(machines|pending-upgrade|restored|restore-marker|salvage|salvage\/stored-state|directory\/(connect|served-directory|stopped))|index)\.ts$)/,
+    /^((cli|console|client|proto|common)\/|(server\/index|streams\/(checks\/[\w-]+|entry-decoder|state\/json-syntax)|records\/inspector|embed\/(machines|pending-upgrade|restored|restore-marker|directory\/(connect|served-directory|stopped))|index)\.ts$)/,
   ],
   [
     /^console\//,

@@ -8,14 +8,8 @@ import { errorCodes, LogLogError } from '../../proto/errors.js';
 import { serviceError } from './service-error.js';
 import * as codec from '../../proto/client-codec.js';
 import { errorDetail } from '../../proto/error-codec.js';
-import type {
-  NodeStatus,
-  StagedBody,
-  StagedCounters,
-  StageReply,
-  WriteBatch,
-  WriteReply,
-} from '../../proto/service.js';
+import type { StagedBody, StageReply, WriteBatch, WriteReply } from '../../proto/service.js';
+import type { NodeStatus, StagedCounters } from '../../proto/node-status.js';
 import type { Codec } from '../../proto/wire.js';
 
 const integer = fc.maxSafeNat();

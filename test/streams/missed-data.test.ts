@@ -1,6 +1,6 @@
 /** Every append ends as handled, as a dead letter, or as missed data that `status` reports. */
 import t from 'tap';
-import { checkGroups } from '../../console/backend/checks/group-checks.js';
+import { checkGroups } from '../../streams/checks/group-checks.js';
 import { internal } from '../../client/internal.js';
 import { Streams } from '../../index.js';
 import { groupsIn } from '../../streams/state/groups.js';

@@ -11,7 +11,7 @@ import type {
   WriteHello,
   WriteReply,
 } from '../../proto/service.js';
-import { protocolVersions } from '../../proto/service.js';
+import { protocolVersions } from '../../proto/versions.js';
 
 /** Waits for a condition, in virtual or in real time. */
 export type Until = (what: string, condition: () => boolean) => Promise<void>;

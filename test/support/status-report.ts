@@ -1,9 +1,9 @@
 /** What an operator learns from `loglog status`, on a real or a simulated cluster. */
 import { checkLogs } from '../../cli/commands/status/cluster-check.js';
 import { problemIn, statusLines } from '../../cli/commands/status/status-report.js';
-import { archiveIn } from '../../console/backend/checks/log-checks.js';
+import { archiveIn } from '../../client/checks/log-checks.js';
 import type { Client } from '../../index.js';
-import type { ArchiveStatus } from '../../proto/service.js';
+import type { ArchiveStatus } from '../../proto/node-status.js';
 
 export interface StatusReport {
   /** The exit status of `loglog status` is 0. */

@@ -1,7 +1,7 @@
 /** What a benchmark measures: entries, latencies, and what the nodes used; and its report. */
 import { createHistogram } from 'node:perf_hooks';
 import type { Client, ClusterStatus, ReachableNode } from '../../../index.js';
-import type { Role } from '../../../proto/service.js';
+import type { Role } from '../../../proto/node-status.js';
 import { formatTable, startRates } from '../../shared/output.js';
 import type { LedgerCheck } from './ledger.js';
 

@@ -1,9 +1,9 @@
 /** The verdict of `loglog health`. With three or more voters, success means that any one of them may be stopped. */
-import type { LogsCheck } from '../../../console/backend/checks/catalogue-checks.js';
-import { availabilityProblems } from '../../../console/backend/checks/catalogue-checks.js';
-import { linkFindings } from '../../../console/backend/checks/fault-tolerance.js';
-import { textsOf } from '../../../console/backend/checks/finding-kinds.js';
-import { stateFindings } from '../../../console/backend/checks/node-checks.js';
+import type { LogsCheck } from '../../../client/checks/catalogue-checks.js';
+import { availabilityProblems } from '../../../client/checks/catalogue-checks.js';
+import { linkFindings } from '../../../client/checks/fault-tolerance.js';
+import { textsOf } from '../../../client/checks/finding-kinds.js';
+import { stateFindings } from '../../../client/checks/node-checks.js';
 import type { ClusterStatus } from '../../../index.js';
 import { nodeState } from '../../../proto/node-state.js';
 

@@ -1,7 +1,7 @@
 /** The consumers that `loglog status` shows. They never change its exit status. */
-import type { LogsCheck } from '../../../console/backend/checks/catalogue-checks.js';
-import { consumersIn } from '../../../console/backend/checks/consumer-lags.js';
-import type { Consumers } from '../../../console/backend/console-messages.js';
+import type { LogsCheck } from '../../../client/checks/catalogue-checks.js';
+import { consumersIn } from '../../../client/checks/consumer-lags.js';
+import type { Consumers } from '../../../client/checks/consumer-rows.js';
 import type { Client, ClusterStatus } from '../../../index.js';
 import { consumerLines } from '../../shared/consumer-table.js';
 

@@ -1,7 +1,7 @@
 /** What `loglog status` shows of keys, locks and jobs. */
 import { formatElapsed } from '../../../common/wording.js';
-import type { JobsCheck } from '../../../console/backend/checks/job-checks.js';
-import { keysPercent } from '../../../console/backend/checks/job-checks.js';
+import type { JobsCheck } from '../../../client/checks/job-checks.js';
+import { keysPercent } from '../../../client/checks/job-checks.js';
 import type { JobSummary, QueueFigures } from '../../../proto/job-summary.js';
 import { formatTable } from '../../shared/output.js';
 

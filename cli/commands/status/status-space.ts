@@ -1,5 +1,5 @@
 /** Where the bytes of each log are, for `loglog status`. */
-import { spaceIn } from '../../../console/backend/checks/log-checks.js';
+import { spaceIn } from '../../../client/checks/log-checks.js';
 import { formatSize } from '../../../common/wording.js';
 import type { ClusterStatus } from '../../../index.js';
 import type { SpaceStatus } from '../../../proto/space.js';

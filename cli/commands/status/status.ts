@@ -1,9 +1,9 @@
 /** `loglog status`: shows the state of the cluster, and fails if a check finds a problem. */
 import type { Command } from 'commander';
-import type { LogsCheck } from '../../../console/backend/checks/catalogue-checks.js';
-import { checkGroups } from '../../../console/backend/checks/group-checks.js';
-import { checkJobs } from '../../../console/backend/checks/job-checks.js';
-import { checkShards } from '../../../console/backend/checks/shard-checks.js';
+import type { LogsCheck } from '../../../client/checks/catalogue-checks.js';
+import { checkGroups } from '../../../streams/checks/group-checks.js';
+import { checkJobs } from '../../../client/checks/job-checks.js';
+import { checkShards } from '../../../streams/checks/shard-checks.js';
 import type { Client, ClusterStatus } from '../../../index.js';
 import type { LogLogError } from '../../../proto/errors.js';
 import { checkLogs, checkSelectedLog } from './cluster-check.js';

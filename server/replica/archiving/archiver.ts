@@ -1,6 +1,7 @@
 /** Runs the archive tasks while this node leads, and reports their progress. */
 import { LogLogError } from '../../../proto/errors.js';
-import type { ArchiveStatus, TrimReply } from '../../../proto/service.js';
+import type { TrimReply } from '../../../proto/service.js';
+import type { ArchiveStatus } from '../../../proto/node-status.js';
 import type { NodeReport } from '../../peers/peer-messages.js';
 import type { RemovalRequest } from '../space/removal-checks.js';
 import { manualTrim } from '../space/removal-checks.js';

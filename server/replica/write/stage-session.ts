@@ -6,13 +6,13 @@
 import type { ProducerId } from '../../../proto/batch.js';
 import { LogLogError } from '../../../proto/errors.js';
 import type {
-  LeaderChange,
   StagedBody,
   StageHello,
   StageReply,
   UploadHandlers,
   UploadStream,
 } from '../../../proto/service.js';
+import type { LeaderChange } from '../../../proto/node-status.js';
 import { producerIdOf } from '../../log/producers.js';
 import type { PoolClient, StagedUpload, StagingPool } from './staging-pool.js';
 

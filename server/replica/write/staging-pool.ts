@@ -12,7 +12,8 @@ import type { Clock } from '../../../common/clock.js';
 import { assert, LogLogError } from '../../../proto/errors.js';
 import { headerBytes } from '../../../proto/limits.js';
 import { ownedCopy } from '../../../proto/owned-bytes.js';
-import type { StagedBody, StagedCounters } from '../../../proto/service.js';
+import type { StagedBody } from '../../../proto/service.js';
+import type { StagedCounters } from '../../../proto/node-status.js';
 import type { LogSettings } from '../../settings/log-settings.js';
 import { stagedOverheadBytes } from '../../settings/options.js';
 

@@ -1,6 +1,6 @@
 /** A simulated cluster with an archive, and the entries that it has acknowledged. */
 import type { Client } from '../../../client/client.js';
-import type { ArchiveStatus } from '../../../proto/service.js';
+import type { ArchiveStatus } from '../../../proto/node-status.js';
 import type { NodeOptions } from '../../../server/settings/options.js';
 import type { MemoryObjectStore } from '../../../testing/memory-object-store.js';
 import type { ClusterOptions } from '../../../testing/simulated-cluster.js';

@@ -3,7 +3,7 @@ import { deepStrictEqual, ok } from 'node:assert/strict';
 import t from 'tap';
 import type { Plan } from '../../../common/log-plans.js';
 import { planDrain, planRebalance } from '../../../common/log-plans.js';
-import { namedLogRisks } from '../../../console/backend/checks/zone-checks.js';
+import { namedLogRisks } from '../../../client/checks/zone-checks.js';
 import type { LogHost, LogInfo } from '../../../proto/logs.js';
 import { Placement } from '../../../server/node/logs/placement.js';
 import { fc } from '../../support/seeds.js';

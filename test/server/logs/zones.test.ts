@@ -1,7 +1,7 @@
 import t from 'tap';
 import { checkLogs } from '../../../cli/commands/status/cluster-check.js';
-import { notes, zoneProblems } from '../../../console/backend/checks/catalogue-checks.js';
-import { textsOf } from '../../../console/backend/checks/finding-kinds.js';
+import { notes, zoneProblems } from '../../../client/checks/catalogue-checks.js';
+import { textsOf } from '../../../client/checks/finding-kinds.js';
 import type { Plan } from '../../../common/log-plans.js';
 import { planDrain, planRebalance } from '../../../common/log-plans.js';
 import { problemIn, statusLines } from '../../../cli/commands/status/status-report.js';

@@ -1,6 +1,6 @@
 import t from 'tap';
 import { LogLogError } from '../../../proto/errors.js';
-import type { NodeStatus } from '../../../proto/service.js';
+import type { NodeStatus } from '../../../proto/node-status.js';
 import { AddressProbes } from '../../../server/node/address-probes.js';
 import { VirtualClock } from '../../../testing/virtual-clock.js';
 

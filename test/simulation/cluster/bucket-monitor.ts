@@ -1,5 +1,5 @@
 /** The invariants of the archive, checked at each request to the store and each status of a node. */
-import type { NodeStatus } from '../../../proto/service.js';
+import type { NodeStatus } from '../../../proto/node-status.js';
 import type { ArchiveObject } from '../../../server/archive/object-names.js';
 import { ObjectNames } from '../../../server/archive/object-names.js';
 import { fileHeaderBytes } from '../../../server/log/segment.js';

@@ -4,7 +4,8 @@
  */
 import type { Chain } from '../../../proto/batch.js';
 import { genesisChain } from '../../../proto/batch.js';
-import type { LogLogService, NodeStatus } from '../../../proto/service.js';
+import type { LogLogService } from '../../../proto/service.js';
+import type { NodeStatus } from '../../../proto/node-status.js';
 import type { PeerMessage } from '../../../server/peers/peer-messages.js';
 import { foundedBy } from '../../../server/raft/membership.js';
 import type { MembershipAt, NodeId } from '../../../server/raft/types.js';

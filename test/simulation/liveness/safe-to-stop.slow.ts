@@ -2,7 +2,7 @@
 import t from 'tap';
 import { checkLogs } from '../../../cli/commands/status/cluster-check.js';
 import { healthFailure } from '../../../cli/commands/status/health-report.js';
-import { noLogs } from '../../../console/backend/checks/catalogue-checks.js';
+import { noLogs } from '../../../client/checks/catalogue-checks.js';
 import { diceOf } from '../../../testing/seeded-random.js';
 import type { SimulatedNode } from '../../../testing/simulated-cluster.js';
 import { SimulatedCluster } from '../../../testing/simulated-cluster.js';

@@ -1,7 +1,7 @@
 import t from 'tap';
 import type { Client } from '../../../client/client.js';
 import { LogLogError } from '../../../proto/errors.js';
-import type { NodeStatus } from '../../../proto/service.js';
+import type { NodeStatus } from '../../../proto/node-status.js';
 import { collect, numbered, textsOf } from '../../client/helpers.js';
 import { segmentsIn } from '../../../server/log/segment.js';
 import { directory, SimulatedCluster } from '../../../testing/simulated-cluster.js';

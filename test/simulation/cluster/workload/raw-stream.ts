@@ -8,7 +8,7 @@ import type {
   WriteBatch,
   WriteReply,
 } from '../../../../proto/service.js';
-import { protocolVersions } from '../../../../proto/service.js';
+import { protocolVersions } from '../../../../proto/versions.js';
 import type { Actor } from './actor.js';
 import { fingerprintOf } from './made-entries.js';
 import type { OpenAppend } from './recorder.js';

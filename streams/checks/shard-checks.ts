@@ -1,18 +1,16 @@
 /** The findings about sharded streams: routes without a log, and shards that serve no streams. */
-import type { ClusterStatus } from '../../../client/calls.js';
-import type { Client } from '../../../client/client.js';
-import { internal } from '../../../client/internal.js';
-import { withinLimits } from '../../../common/call-scope.js';
-import { quotedCommand } from '../../../common/shell-commands.js';
-import { asLogLogError } from '../../../proto/errors.js';
-import type { LogInfo } from '../../../proto/logs.js';
-import type { Route } from '../../../streams/state/stream-command.js';
-import type { LogsCheck } from './catalogue-checks.js';
-import type { Finding } from './finding-kinds.js';
+import type { ClusterStatus } from '../../client/calls.js';
+import type { Client } from '../../client/client.js';
+import { internal } from '../../client/internal.js';
+import { withinLimits } from '../../common/call-scope.js';
+import { quotedCommand } from '../../common/shell-commands.js';
+import { asLogLogError } from '../../proto/errors.js';
+import type { LogInfo } from '../../proto/logs.js';
+import type { Route } from '../state/stream-command.js';
+import type { LogsCheck } from '../../client/checks/catalogue-checks.js';
+import type { Finding } from '../../client/checks/finding-kinds.js';
+import { storePattern } from '../../client/checks/salvage-advice.js';
 import { servesStreams } from './group-checks.js';
-
-/** Enough of a log id to select its store with a shell pattern. */
-const idPrefixLength = 12;
 
 /** Asks a node that serves the streams, if there is one. Never rejects. */
 export async function checkShards(
@@ -23,7 +21,7 @@ export async function checkShards(
 ): Promise<Finding[]> {
   if (leader === null || check.failure !== undefined) return [];
   if (!(await servesStreams(client, timeoutMs))) return [];
-  const { Streams } = await import('../../../streams/streams.js');
+  const { Streams } = await import('../streams.js');
   const within = <Value>(work: Promise<Value>): Promise<Value> =>
     withinLimits(client.environment.clock, 'the request', { timeoutMs }, () => work);
   try {
@@ -74,27 +72,4 @@ function unserved({ name, nodes, id = '' }: LogInfo, error: unknown): Finding[] 
     `shard ${name} does not serve its streams: ${message}; unless it is still loading its store in ` +
     `${storePattern(id)}, see the log messages of ${nodes.join(', ')}`;
   return [{ kind: 'shardUnavailable', text, sourceLogs: [undefined, name] }];
-}
-
-function storePattern(logId: string): string {
-  return `DATA/streams/shards/${logId.slice(0, idPrefixLength)}*`;
-}
-
-/** The command for the shards that have no replica to recover, for each node that should have their stores. */
-export function salvageAdvice({ logs }: LogsCheck): string[] {
-  const byNode = new Map<string, string[]>();
-  for (const { owner, id, leader, replicas } of logs.map(({ log }) => log)) {
-    const [first] = replicas;
-    if (owner !== 'streams' || id === undefined || leader !== undefined || first === undefined)
-      continue;
-    if (replicas.some(({ problem, commitOffset }) => problem === undefined || commitOffset > 0))
-      continue;
-    byNode.set(first.node, [...(byNode.get(first.node) ?? []), storePattern(id)]);
-  }
-  return [...byNode].map(
-    ([node, stores]) =>
-      `if no backup or archive has the shards that have lost all replicas, stop ${node}, run ` +
-      `'loglog salvage ${stores.join(' ')} --data DATA --id ${node} --cluster-name CLUSTER' with its data directory ` +
-      "and cluster name, start it, and run 'loglog logs adopt --all --replace'",
-  );
 }

@@ -2,24 +2,25 @@
  * What a client knows of one log. It joins the parts in cluster/: `Discovery` requests statuses over the `Connections`,
  * and each reply updates the `MemberAddresses`, the `LeaderTracker` and `NodeHealth`.
  */
-import type { Clock, RandomSource, Timer } from '../common/clock.js';
-import type { Logger } from '../common/logger.js';
-import { quiet } from '../common/logger.js';
-import { LogLogError } from '../proto/errors.js';
-import type { LocalRelay } from '../proto/local-relay.js';
-import type { NodeApi } from '../proto/methods.js';
-import type { ChangeMembersReply, LeaderChange, NodeStatus } from '../proto/service.js';
-import { Backoff, deferred, Scope, untilAborted } from '../common/call-scope.js';
-import { Connections } from './cluster/connections.js';
-import { Discovery } from './cluster/discovery.js';
-import type { KnownLeader, MemberReport } from './cluster/leader-tracker.js';
-import { LeaderTracker } from './cluster/leader-tracker.js';
-import { MemberAddresses } from './cluster/member-addresses.js';
-import { NodeHealth } from './health/node-health.js';
-import { StatusRequests } from './health/status-requests.js';
-import { checkMs, idleCheckMs, slowCheckMs } from './timing.js';
-import { FanOut } from './write/fan-out.js';
-import type { Transport } from './transport/transport.js';
+import type { Clock, RandomSource, Timer } from '../../common/clock.js';
+import type { Logger } from '../../common/logger.js';
+import { quiet } from '../../common/logger.js';
+import { LogLogError } from '../../proto/errors.js';
+import type { LocalRelay } from '../../proto/local-relay.js';
+import type { NodeApi } from '../../proto/methods.js';
+import type { ChangeMembersReply } from '../../proto/service.js';
+import type { LeaderChange, NodeStatus } from '../../proto/node-status.js';
+import { Backoff, deferred, Scope, untilAborted } from '../../common/call-scope.js';
+import { Connections } from './connections.js';
+import { Discovery } from './discovery.js';
+import type { KnownLeader, MemberReport } from './leader-tracker.js';
+import { LeaderTracker } from './leader-tracker.js';
+import { MemberAddresses } from './member-addresses.js';
+import { NodeHealth } from '../health/node-health.js';
+import { StatusRequests } from '../health/status-requests.js';
+import { checkMs, idleCheckMs, slowCheckMs } from '../timing.js';
+import { FanOut } from '../write/fan-out.js';
+import type { Transport } from '../transport/transport.js';
 
 export interface Environment {
   readonly transport: Transport;

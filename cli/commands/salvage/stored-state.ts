@@ -2,21 +2,21 @@
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { basename, join } from 'node:path';
-import { ignoreFileName } from '../../common/ignore-file.js';
-import { isDiskFull, StoreDamaged } from '../../machine/failures.js';
-import type { Database } from '../../machine/level/level-database.js';
-import { explainedByDamage, openDatabase } from '../../machine/level/level-database.js';
-import { LevelDisk } from '../../machine/level/level-disk.js';
-import type { Head as LevelHead } from '../../machine/level/level-records.js';
-import { StoreDirectory } from '../../machine/level/store-directory.js';
-import type { Head as SqliteHead } from '../../machine/sqlite/sqlite-database.js';
-import { findLibrary, headQuery, openReadOnly } from '../../machine/sqlite/sqlite-database.js';
-import { SqliteStore } from '../../machine/sqlite/sqlite-store.js';
-import { KeyValueStore } from '../../machine/store/key-value-store.js';
-import type { StateStore } from '../../machine/store/state-store.js';
-import { LogLogError } from '../../proto/errors.js';
-import type { StorePosition } from '../../server/index.js';
-import { shardStoresIn } from '../../streams/shards/shard-stores.js';
+import { ignoreFileName } from '../../../common/ignore-file.js';
+import { isDiskFull, StoreDamaged } from '../../../machine/failures.js';
+import type { Database } from '../../../machine/level/level-database.js';
+import { explainedByDamage, openDatabase } from '../../../machine/level/level-database.js';
+import { LevelDisk } from '../../../machine/level/level-disk.js';
+import type { Head as LevelHead } from '../../../machine/level/level-records.js';
+import { StoreDirectory } from '../../../machine/level/store-directory.js';
+import type { Head as SqliteHead } from '../../../machine/sqlite/sqlite-database.js';
+import { findLibrary, headQuery, openReadOnly } from '../../../machine/sqlite/sqlite-database.js';
+import { SqliteStore } from '../../../machine/sqlite/sqlite-store.js';
+import { KeyValueStore } from '../../../machine/store/key-value-store.js';
+import type { StateStore } from '../../../machine/store/state-store.js';
+import { LogLogError } from '../../../proto/errors.js';
+import type { StorePosition } from '../../../server/index.js';
+import { shardStoresIn } from '../../../streams/shards/shard-stores.js';
 
 const ownerPattern = /^(?<name>.+) of cluster (?<logId>[0-9a-f]{64})$/s;
 

@@ -1,12 +1,12 @@
 /** Checks every log in the catalogue, for `loglog status`, `loglog health` and the console. */
-import { namedLogArchive } from '../../../common/parse/archive-url.js';
-import { asLogLogError } from '../../../proto/errors.js';
-import type { LogInfo } from '../../../proto/logs.js';
-import type { ArchiveStatus } from '../../../proto/service.js';
-import type { SpaceStatus } from '../../../proto/space.js';
-import { Scope } from '../../../common/call-scope.js';
-import type { ClusterStatus } from '../../../client/calls.js';
-import type { Client } from '../../../client/client.js';
+import { namedLogArchive } from '../../common/parse/archive-url.js';
+import { asLogLogError } from '../../proto/errors.js';
+import type { LogInfo } from '../../proto/logs.js';
+import type { ArchiveStatus } from '../../proto/node-status.js';
+import type { SpaceStatus } from '../../proto/space.js';
+import { Scope } from '../../common/call-scope.js';
+import type { ClusterStatus } from '../calls.js';
+import type { Client } from '../client.js';
 
 export interface LeaderCheck {
   /** As reported by the leader of the log. */

@@ -1,10 +1,10 @@
 /** The findings about keys, locks and jobs, which share one store and its key limit. */
-import type { ClusterStatus } from '../../../client/calls.js';
-import type { Client } from '../../../client/client.js';
-import { internal } from '../../../client/internal.js';
-import { asLogLogError } from '../../../proto/errors.js';
-import type { JobSummary } from '../../../proto/job-summary.js';
-import { jobSummaryService, keysWarningShare } from '../../../proto/job-summary.js';
+import type { ClusterStatus } from '../calls.js';
+import type { Client } from '../client.js';
+import { internal } from '../internal.js';
+import { asLogLogError } from '../../proto/errors.js';
+import type { JobSummary } from '../../proto/job-summary.js';
+import { jobSummaryService, keysWarningShare } from '../../proto/job-summary.js';
 import type { Finding } from './finding-kinds.js';
 
 const keysRemedy =

@@ -3,17 +3,17 @@
  * unregistered replica. Each gets a new id, so a store that was not salvaged is never rebuilt from one that was.
  */
 import { join } from 'node:path';
-import { LogLogError } from '../proto/errors.js';
-import type { SeededCluster } from '../server/index.js';
-import { createSeededLog, defaultLogIdIn, whileLocked } from '../server/index.js';
-import { machineName as streamsMachine } from '../streams/state/stream-command.js';
-import { salvageNamedLogs } from './salvage/named-logs.js';
-import type { Salvaged } from './salvage/seeds.js';
-import { checkStores, environment, salvagedFrom, seedOf } from './salvage/seeds.js';
-import type { Warn } from './salvage/shards.js';
-import { isShardStore, salvageShards } from './salvage/shards.js';
-import type { StoredState } from './salvage/stored-state.js';
-import { withStoredStates } from './salvage/stored-state.js';
+import { LogLogError } from '../../../proto/errors.js';
+import type { SeededCluster } from '../../../server/index.js';
+import { createSeededLog, defaultLogIdIn, whileLocked } from '../../../server/index.js';
+import { machineName as streamsMachine } from '../../../streams/state/stream-command.js';
+import { salvageNamedLogs } from './named-logs.js';
+import type { Salvaged } from './seeds.js';
+import { checkStores, environment, salvagedFrom, seedOf } from './seeds.js';
+import type { Warn } from './shards.js';
+import { isShardStore, salvageShards } from './shards.js';
+import type { StoredState } from './stored-state.js';
+import { withStoredStates } from './stored-state.js';
 
 export type { Salvaged };
 

@@ -1,5 +1,5 @@
 /** The one judgement of a cluster's health, which `loglog status` and the console both show. */
-import type { ClusterStatus } from '../../../client/calls.js';
+import type { ClusterStatus } from '../calls.js';
 import type { LogsCheck } from './catalogue-checks.js';
 import {
   availabilityProblems,
@@ -14,14 +14,14 @@ import { findingsOfKind, severityOf } from './finding-kinds.js';
 import { jobFindings } from './job-checks.js';
 import { archiveIn } from './log-checks.js';
 import { nodeFindings, stateFindings } from './node-checks.js';
-import { salvageAdvice } from './shard-checks.js';
+import { salvageAdvice } from './salvage-advice.js';
 import { spaceFindings } from './space-findings.js';
 
 const archiveStarting = 'a new leader is still checking the archive; retry in a few seconds';
 const noLeader =
   'the cluster has no leader; writes fail until a majority of the voters is running and connected';
 
-export function findingsOf(status: ClusterStatus, check: LogsCheck, nowMs = Date.now()): Finding[] {
+export function findingsOf(status: ClusterStatus, check: LogsCheck, nowMs: number): Finding[] {
   const findings = [
     ...status.nodes.flatMap((node) => nodeFindings(node, nowMs)),
     ...stateFindings(status),

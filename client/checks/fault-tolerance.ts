@@ -1,7 +1,7 @@
 /** How many hosts may be lost, and which hosts do not count toward that. */
-import type { ClusterStatus } from '../../../client/calls.js';
-import { nodeState } from '../../../proto/node-state.js';
-import type { GrowthStatus, NodeStatus } from '../../../proto/service.js';
+import type { ClusterStatus } from '../calls.js';
+import { nodeState } from '../../proto/node-state.js';
+import type { GrowthStatus, NodeStatus } from '../../proto/node-status.js';
 import type { LogsCheck } from './catalogue-checks.js';
 import type { Finding } from './finding-kinds.js';
 

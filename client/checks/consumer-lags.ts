@@ -1,8 +1,8 @@
 /** The consumers of several logs, for `loglog status`, `loglog cursors` and the console. Lag is never a problem. */
-import type { Client } from '../../../client/client.js';
-import { asLogLogError } from '../../../proto/errors.js';
-import { isConsumerCursor } from '../../../proto/protective-cursors.js';
-import type { ConsumerRow, Consumers } from '../console-messages.js';
+import type { Client } from '../client.js';
+import { asLogLogError } from '../../proto/errors.js';
+import { isConsumerCursor } from '../../proto/protective-cursors.js';
+import type { ConsumerRow, Consumers } from './consumer-rows.js';
 
 /** Failures that mean that a log is not the caller's concern. */
 const omittedCodes: ReadonlySet<string> = new Set(['PERMISSION_DENIED', 'UNKNOWN_LOG']);

@@ -1,13 +1,13 @@
 /** The findings about consumer groups: their failures, and the data that was removed before they handled it. */
-import type { ClusterStatus } from '../../../client/calls.js';
-import type { Client } from '../../../client/client.js';
-import { internal } from '../../../client/internal.js';
-import { Scope, untilAborted } from '../../../common/call-scope.js';
-import { formatSize } from '../../../common/wording.js';
-import { asLogLogError } from '../../../proto/errors.js';
-import type { Streams } from '../../../streams/streams.js';
-import type { Backlog } from '../../../streams/workers/backlogs.js';
-import type { Finding } from './finding-kinds.js';
+import type { ClusterStatus } from '../../client/calls.js';
+import type { Client } from '../../client/client.js';
+import { internal } from '../../client/internal.js';
+import { Scope, untilAborted } from '../../common/call-scope.js';
+import { formatSize } from '../../common/wording.js';
+import { asLogLogError } from '../../proto/errors.js';
+import type { Streams } from '../streams.js';
+import type { Backlog } from '../workers/backlogs.js';
+import type { Finding } from '../../client/checks/finding-kinds.js';
 
 /** A loss cannot be repaired, so after this time it no longer changes the exit status. */
 const recentMs = 24 * 3_600_000;
@@ -20,7 +20,7 @@ export async function checkGroups(
   open?: Streams,
 ): Promise<Finding[]> {
   if (leader === null || !(open || (await servesStreams(client, timeoutMs)))) return [];
-  const { Streams } = await import('../../../streams/streams.js');
+  const { Streams } = await import('../streams.js');
   const scope = new Scope(client.environment.clock, 'counting their backlogs', { timeoutMs });
   const check = async ({ groups }: Streams): Promise<Finding[]> =>
     (await untilAborted(groups[internal].recentBacklogs(), scope.signal)).flatMap(groupFindings);

@@ -1,16 +1,16 @@
 /** Salvages shards and other named logs into the data directory of a node whose default log is intact. */
-import { isShardName } from '../../common/stream-names.js';
-import { LogLogError } from '../../proto/errors.js';
-import type { NodeNames, SeedTarget } from '../../server/index.js';
+import { isShardName } from '../../../common/stream-names.js';
+import { LogLogError } from '../../../proto/errors.js';
+import type { NodeNames, SeedTarget } from '../../../server/index.js';
 import {
   addSeededReplica,
   findUsableReplica,
   logNamesIn,
   readSeedTarget,
   retireForeignReplicas,
-} from '../../server/index.js';
-import { routeOf } from '../../streams/shards/restore-routes.js';
-import { shardOf } from '../../streams/state/routes.js';
+} from '../../../server/index.js';
+import { routeOf } from '../../../streams/shards/restore-routes.js';
+import { shardOf } from '../../../streams/state/routes.js';
 import type { Salvaged } from './seeds.js';
 import { checkStores, environment, salvagedFrom, seedOf } from './seeds.js';
 import { anyPathIn, isShardStore } from './shards.js';

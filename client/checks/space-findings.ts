@@ -1,7 +1,7 @@
 /** The findings about the disk space of streams and state machines. */
-import type { ClusterStatus } from '../../../client/calls.js';
-import type { SpaceStatus } from '../../../proto/space.js';
-import { holdProblem, isSpareExhausted, isSpareLow } from '../../../proto/space-checks.js';
+import type { ClusterStatus } from '../calls.js';
+import type { SpaceStatus } from '../../proto/space.js';
+import { holdProblem, isSpareExhausted, isSpareLow } from '../../proto/space-checks.js';
 import type { LogsCheck } from './catalogue-checks.js';
 import type { Finding } from './finding-kinds.js';
 import { findingsOfKind } from './finding-kinds.js';

@@ -2,13 +2,13 @@
  * What a client knows of a named log. The catalogue gives the log's id, once, and the addresses of its
  * replicas, whenever one of them fails. Everything else comes from the replicas, as for the default log.
  */
-import { asLogLogError, LogLogError } from '../proto/errors.js';
-import type { LogInfo } from '../proto/logs.js';
-import type { NodeStatus } from '../proto/service.js';
-import { closedError, Scope, sleep, untilAborted } from '../common/call-scope.js';
-import { deletedLog, listLogs, unknownLog } from './catalogue.js';
+import { asLogLogError, LogLogError } from '../../proto/errors.js';
+import type { LogInfo } from '../../proto/logs.js';
+import type { NodeStatus } from '../../proto/node-status.js';
+import { closedError, Scope, sleep, untilAborted } from '../../common/call-scope.js';
+import { deletedLog, listLogs, unknownLog } from '../catalogue.js';
 import { ClusterView } from './cluster-view.js';
-import { attemptMs, checkMs, inTicks } from './timing.js';
+import { attemptMs, checkMs, inTicks } from '../timing.js';
 
 export class NamedLogView extends ClusterView {
   readonly #root: ClusterView;

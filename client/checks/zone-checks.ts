@@ -1,8 +1,8 @@
 /** Finds the logs that would lose their quorum with one zone, and words the remedy, for the CLI and the console. */
-import { Zones } from '../../../common/zones.js';
-import type { LogHost, LogInfo } from '../../../proto/logs.js';
-import { missingBytes, replicasPerNodeMax } from '../../../proto/logs.js';
-import type { ClusterStatus } from '../../../client/calls.js';
+import { Zones } from '../../common/zones.js';
+import type { LogHost, LogInfo } from '../../proto/logs.js';
+import { missingBytes, replicasPerNodeMax } from '../../proto/logs.js';
+import type { ClusterStatus } from '../calls.js';
 
 export interface ZoneRisk {
   /** Empty for the default log. */

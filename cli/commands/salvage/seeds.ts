@@ -1,13 +1,13 @@
 /** Checks that stores can seed a log, and turns them into its first snapshots. */
-import { printable } from '../../common/printable.js';
-import { systemClock, systemRandom } from '../../common/system.js';
-import { snapshotOf } from '../../machine/snapshots/detached-snapshot.js';
-import { KeyValueStore } from '../../machine/store/key-value-store.js';
-import { LogLogError } from '../../proto/errors.js';
-import type { LineageEnvironment, Seed } from '../../server/index.js';
-import { systemDisk } from '../../server/index.js';
-import { isTiered } from '../../streams/state/packing.js';
-import { machineName as streamsMachine } from '../../streams/state/stream-command.js';
+import { printable } from '../../../common/printable.js';
+import { systemClock, systemRandom } from '../../../common/system.js';
+import { snapshotOf } from '../../../machine/snapshots/detached-snapshot.js';
+import { KeyValueStore } from '../../../machine/store/key-value-store.js';
+import { LogLogError } from '../../../proto/errors.js';
+import type { LineageEnvironment, Seed } from '../../../server/index.js';
+import { systemDisk } from '../../../server/index.js';
+import { isTiered } from '../../../streams/state/packing.js';
+import { machineName as streamsMachine } from '../../../streams/state/stream-command.js';
 import type { StoredState } from './stored-state.js';
 
 export const environment: LineageEnvironment = {

@@ -4,22 +4,22 @@
  */
 import { readdir } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
-import { systemCodeOf } from '../../common/system-codes.js';
-import { quotedCommand } from '../../common/shell-commands.js';
-import { KeyValueStore } from '../../machine/store/key-value-store.js';
-import { asLogLogError } from '../../proto/errors.js';
-import type { SeedTarget } from '../../server/index.js';
+import { systemCodeOf } from '../../../common/system-codes.js';
+import { quotedCommand } from '../../../common/shell-commands.js';
+import { KeyValueStore } from '../../../machine/store/key-value-store.js';
+import { asLogLogError } from '../../../proto/errors.js';
+import type { SeedTarget } from '../../../server/index.js';
 import {
   addSeededReplica,
   findUsableReplica,
   logNamesIn,
   retireForeignReplicas,
-} from '../../server/index.js';
-import { shardStoresIn, shardStoresName } from '../../streams/shards/shard-stores.js';
-import { routesIn, shardOf } from '../../streams/state/routes.js';
-import type { Route } from '../../streams/state/stream-command.js';
-import { machineName } from '../../streams/state/stream-command.js';
-import { streamKey } from '../../streams/state/stream-record.js';
+} from '../../../server/index.js';
+import { shardStoresIn, shardStoresName } from '../../../streams/shards/shard-stores.js';
+import { routesIn, shardOf } from '../../../streams/state/routes.js';
+import type { Route } from '../../../streams/state/stream-command.js';
+import { machineName } from '../../../streams/state/stream-command.js';
+import { streamKey } from '../../../streams/state/stream-record.js';
 import type { Salvaged } from './seeds.js';
 import { checkStore, environment, salvagedFrom, seedOf } from './seeds.js';
 import type { StoredState } from './stored-state.js';

@@ -1,8 +1,8 @@
 /** The findings about the logs in the catalogue: their replicas, archives and zones. */
-import type { ClusterStatus } from '../../../client/calls.js';
-import { replicaProblems } from '../../../client/catalogue.js';
-import { formatElapsed, formatSize } from '../../../common/wording.js';
-import type { ListLogsReply, LogInfo } from '../../../proto/logs.js';
+import type { ClusterStatus } from '../calls.js';
+import { replicaProblems } from '../catalogue.js';
+import { formatElapsed, formatSize } from '../../common/wording.js';
+import type { ListLogsReply, LogInfo } from '../../proto/logs.js';
 import type { Finding } from './finding-kinds.js';
 import { findingsOfKind } from './finding-kinds.js';
 import type { JobsCheck } from './job-checks.js';

@@ -1,8 +1,8 @@
 /** The findings about single nodes. Thresholds match deploy/alerts.yml. */
-import type { ClusterStatus } from '../../../client/calls.js';
-import { formatElapsed, formatSize } from '../../../common/wording.js';
-import type { Condition } from '../../../proto/node-state.js';
-import { nodeState } from '../../../proto/node-state.js';
+import type { ClusterStatus } from '../calls.js';
+import { formatElapsed, formatSize } from '../../common/wording.js';
+import type { Condition } from '../../proto/node-state.js';
+import { nodeState } from '../../proto/node-state.js';
 import type { Finding } from './finding-kinds.js';
 
 const certificateMsMin = 14 * 86_400_000;

@@ -1,0 +1,13 @@
+/** A reply whose offsets are meaningful within one history of the log. */
+export interface InLineage {
+  /**
+   * Identifies the history. Restore and recover start a new lineage, in which the offsets of lost
+   * entries are reused.
+   */
+  readonly lineage?: number;
+}
+
+/** An unknown lineage is compatible with every other. */
+export function lineagesDiffer(one: number | undefined, other: number | undefined): boolean {
+  return one !== undefined && other !== undefined && one !== other;
+}
