@@ -6,6 +6,7 @@ import type { Bytes } from './arguments.js';
 import type { ClientOptions } from './client.js';
 import { Client, createClient, defaultLogView } from './client.js';
 import type { ClusterView } from './cluster/cluster-view.js';
+import { internal } from './internal.js';
 import type { Appended } from './write/outgoing-batch.js';
 import type { PageOptions } from './read/pages.js';
 import type { AppendOptions } from './write/writer.js';
@@ -23,15 +24,20 @@ class TracedClient extends Client {
   constructor(cluster: ClusterView, tracing: Tracing, parent?: Client) {
     super(cluster, parent, (view, root) => new TracedClient(view, tracing, root));
     this.#tracing = tracing;
+    const { appendCommand } = this[internal];
+    this[internal].appendCommand = (...call) => this.#traceAppend(() => appendCommand(...call));
   }
 
   override append(data: Bytes | readonly Bytes[], options?: AppendOptions): Promise<Appended> {
-    const attributesOf = ({ offset }: Appended) => ({ 'loglog.offset': offset });
-    const span = { name: 'loglog append', attributesOf };
-    return this.#tracing.span(span, () => super.append(data, options));
+    return this.#traceAppend(() => super.append(data, options));
   }
 
   override readPage(options: PageOptions): Promise<Page> {
     return this.#tracing.span({ name: 'loglog read' }, () => super.readPage(options));
+  }
+
+  #traceAppend(append: () => Promise<Appended>): Promise<Appended> {
+    const attributesOf = ({ offset }: Appended) => ({ 'loglog.offset': offset });
+    return this.#tracing.span({ name: 'loglog append', attributesOf }, append);
   }
 }

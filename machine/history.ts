@@ -1,7 +1,6 @@
 /** Tells a new machine from one that has been used. */
 import type { Client } from '../client/client.js';
-import type { GapOption, ReadOptions } from '../client/read/reader.js';
-import { withoutGaps } from '../client/read/reader.js';
+import { internal } from '../client/internal.js';
 import { asLogLogError } from '../proto/errors.js';
 import type { CommandCodec } from './command.js';
 
@@ -14,9 +13,8 @@ export async function hasHistory(
   // The cursor is at the machine's latest snapshot, or else before its first entry.
   const from = await client.cursor(`machine/${name}`).position();
   if (from === undefined) return true;
-  const options: ReadOptions & GapOption = { from, [withoutGaps]: true };
   try {
-    for await (const { data } of client.read(options)) {
+    for await (const { data } of client[internal].replay({ from })) {
       const kind = codec.decode(data)?.kind;
       if (kind === 'command' || kind === 'begin') return true;
     }

@@ -4,7 +4,8 @@
  * commands that could correct it are deleted afterwards.
  */
 import type { Client } from '../client/client.js';
-import { asLookup, verifyPage } from '../client/read/pages.js';
+import { internal } from '../client/internal.js';
+import { verifyPage } from '../client/read/pages.js';
 import type { Batch } from '../proto/batch.js';
 import type { ChainPoint } from '../proto/chain-point.js';
 import { adjoins, pointAfter } from '../proto/batch.js';
@@ -114,8 +115,12 @@ export async function pointAt(log: LogView, offset: number): Promise<ChainPoint>
 async function batchAt({ client, end, signal }: LogView, wanted: number): Promise<Batch> {
   const offset = wanted === end ? end - 1 : wanted;
   for (;;) {
-    const options = { offset, limit: 1, waitMs: pageWaitMs, signal, [asLookup]: true };
-    const page = await client.readPage(options);
+    const page = await client[internal].lookUpPage({
+      offset,
+      limit: 1,
+      waitMs: pageWaitMs,
+      signal,
+    });
     const [batch] = verifyPage(page, offset);
     if (batch !== undefined) return batch;
   }

@@ -7,13 +7,7 @@ import type { CallOptions } from '../../common/call-scope.js';
 import { reasonOf } from '../../common/call-scope.js';
 import type { Client } from '../../client/client.js';
 import type { Cursor } from '../../client/read/cursor.js';
-import type {
-  BorrowOption,
-  GapOption,
-  HistoryOptions,
-  ReadOptions,
-} from '../../client/read/reader.js';
-import { borrowsEntries, fromPoint, onBatch, withoutGaps } from '../../client/read/reader.js';
+import type { ReadOptions, Replay } from '../../client/read/reader.js';
 import { internal } from '../../client/internal.js';
 import type { BatchHeader } from '../../proto/batch.js';
 import type { ChainPoint } from '../../proto/chain-point.js';
@@ -241,9 +235,9 @@ export class SnapshotRestore {
     // Without `follow`, reading may end earlier while there is no leader.
     const { end: to } = await client.end({ signal });
     let header: BatchHeader | undefined;
-    const onHeader = (next: BatchHeader): void => void (header = next);
-    const range = { from, to, ...reading, [borrowsEntries]: true, [onBatch]: onHeader };
-    for await (const { data, offset, end } of this.#read(range)) {
+    const onBatch = (next: BatchHeader): void => void (header = next);
+    const entries = this.#read({ from, to, ...reading }, { borrowsEntries: true, onBatch });
+    for await (const { data, offset, end } of entries) {
       const sent = codec.decode(data);
       hasEntries ||= sent !== undefined;
       if (sent?.kind === 'skip') skipped.add(Number(sent.data));
@@ -269,8 +263,8 @@ export class SnapshotRestore {
 
   async *#pieces(snapshot: Snapshot, reading: Reading): AsyncGenerator<Buffer, void> {
     const hash = createHash('sha256');
-    const range = { from: snapshot.end, ...reading, [fromPoint]: snapshot.point };
-    for await (const { data } of this.#read(range)) {
+    const range = { from: snapshot.end, ...reading };
+    for await (const { data } of this.#read(range, { point: snapshot.point })) {
       const sent = this.#parts.codec.decode(data);
       if (sent === undefined || !isPartOf(snapshot, sent)) continue;
       if (sent.kind === 'piece') {
@@ -285,9 +279,8 @@ export class SnapshotRestore {
     throw new LogLogError('CLOSED', 'reading the snapshot was cancelled');
   }
 
-  #read(range: ReadOptions & BorrowOption & HistoryOptions): AsyncIterable<Entry> {
-    const options: ReadOptions & GapOption = { ...range, follow: true, [withoutGaps]: true };
-    return this.#parts.client.read(options);
+  #read(range: ReadOptions, replay: Replay): AsyncIterable<Entry> {
+    return this.#parts.client[internal].replay({ ...range, follow: true }, replay);
   }
 }
 

@@ -9,10 +9,7 @@ export const machineMutations: readonly Mutation[] = [
     'applications own their memory',
     'restored-pieces-freed',
     'frees the pieces that a store has kept',
-    [
-      '{ from: snapshot.end, ...reading, [fromPoint]: snapshot.point }',
-      '{ from: snapshot.end, ...reading, [borrowsEntries]: true }',
-    ],
+    ['this.#read(range, { point: snapshot.point })', 'this.#read(range, { borrowsEntries: true })'],
   ),
   breaks(
     'commands are applied once',
