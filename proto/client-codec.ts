@@ -7,7 +7,9 @@ import { errorFromWire, errorToWire, leaderFromWire, leaderToWire } from './erro
 import type { MessageParts } from './message-parts.js';
 import type * as Wire from './messages.js';
 import { message, schema, withoutEmpty } from './schema.js';
+import type { InLineage } from './lineage.js';
 import type {
+  EndReply,
   Page,
   StagedBody,
   StageHello,
@@ -119,7 +121,19 @@ export const tailReply = pageCodec('TailResponse');
 
 function pageCodec(name: 'ReadResponse' | 'TailResponse'): Codec<Page> {
   const { encodeInParts, decode } = schema.messageInParts<Wire.Messages[typeof name]>(name);
-  return { ...encodedInParts(encodeInParts), decode };
+  return { ...encodedInParts(encodeInParts), decode: (bytes) => withLineage(decode(bytes)) };
+}
+
+const wireEndReply = message('EndResponse');
+
+export const endReply: Codec<EndReply> = {
+  ...wireEndReply,
+  decode: (bytes) => withLineage(wireEndReply.decode(bytes)),
+};
+
+/** Every node that a client accepts sends the field, which is optional in the .proto file. */
+function withLineage<Reply extends Partial<InLineage>>(reply: Reply): Reply & InLineage {
+  return Object.assign(reply, { lineage: reply.lineage ?? 0 });
 }
 
 const wireWriteReply = message('WriteResponse');
@@ -194,7 +208,7 @@ export const statusReply: Codec<NodeStatus> = {
       chain: hexToBytes(status.chain, chainBytes, 'the chain value'),
     }),
   decode(bytes) {
-    const status = wireStatusReply.decode(bytes);
+    const status = withLineage(wireStatusReply.decode(bytes));
     return {
       ...status,
       versions: required(status.versions, 'the range of versions'),

@@ -4,10 +4,10 @@ export interface InLineage {
    * Identifies the history. Restore and recover start a new lineage, in which the offsets of lost
    * entries are reused.
    */
-  readonly lineage?: number;
+  readonly lineage: number;
 }
 
-/** An unknown lineage is compatible with every other. */
+/** A reader or store that has no lineage yet is compatible with every one. */
 export function lineagesDiffer(one: number | undefined, other: number | undefined): boolean {
   return one !== undefined && other !== undefined && one !== other;
 }

@@ -22,7 +22,7 @@ export class HistoryGuard {
   }
 
   /** Throws HISTORY_CHANGED if the caller named another lineage. */
-  checkRequired(lineage: number | undefined, offset: number): void {
+  checkRequired(lineage: number, offset: number): void {
     if (lineagesDiffer(this.#required, lineage)) throw changed(offset, this.#required, lineage);
   }
 
@@ -35,7 +35,7 @@ export class HistoryGuard {
    * Throws HISTORY_CHANGED unless the page at `offset` continues the previous ones. A new lineage is
    * accepted if the hash chain proves that it contains everything read so far. Only the first and the last batch matter.
    */
-  accept(lineage: number | undefined, batches: readonly Batch[], offset: number): void {
+  accept(lineage: number, batches: readonly Batch[], offset: number): void {
     this.checkRequired(lineage, offset);
     const [first] = batches;
     const point = this.#point;
@@ -46,7 +46,7 @@ export class HistoryGuard {
     } else if (this.#isReconnected && first && point && !adjoins(first, point)) {
       throw reverted(offset);
     }
-    this.#lineage = lineage ?? this.#lineage;
+    this.#lineage = lineage;
     const last = batches.at(-1);
     if (last === undefined) return;
     this.#point = pointAfter(last.header);
@@ -54,7 +54,7 @@ export class HistoryGuard {
   }
 
   /** Throws HISTORY_CHANGED unless the lineage is unchanged. The hash chain proves nothing across a gap. */
-  skip(lineage: number | undefined, offset: number): void {
+  skip(lineage: number, offset: number): void {
     this.checkRequired(lineage, offset);
     if (lineagesDiffer(this.#lineage, lineage)) throw changed(offset, this.#lineage, lineage);
     this.#point = undefined;
@@ -63,7 +63,7 @@ export class HistoryGuard {
 
 const remedy = 'discard the state derived from the log and read it from the start';
 
-function changed(offset: number, expected?: number, found?: number): LogLogError {
+function changed(offset: number, expected: number | undefined, found: number): LogLogError {
   const message =
     `offset ${offset} belongs to lineage ${expected}, but the log has lineage ${found}: the cluster ` +
     `was restored or recovered; ${remedy}`;

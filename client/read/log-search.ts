@@ -5,7 +5,6 @@ import type { ChainPoint } from '../../proto/chain-point.js';
 import type { Entry } from '../../proto/entries.js';
 import { entriesOf } from '../../proto/entries.js';
 import { asLogLogError } from '../../proto/errors.js';
-import type { EndReply } from '../../proto/service.js';
 import type { LogBounds, ReadableEnd, Route } from '../calls.js';
 import type { ClusterView } from '../cluster/cluster-view.js';
 import { HistoryGuard } from './history-guard.js';
@@ -23,7 +22,7 @@ export interface LogSearchParts {
   readonly bounds: LogBounds;
   readonly route: Route;
   /** The search covers the log up to this end, and fails with HISTORY_CHANGED in another lineage. */
-  readonly known: ReadableEnd & Partial<Pick<EndReply, 'dataEnd'>>;
+  readonly known: ReadableEnd;
   readonly signal: AbortSignal;
 }
 

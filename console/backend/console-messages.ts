@@ -274,7 +274,6 @@ export interface StreamRow {
 }
 
 export interface ListedRow extends StreamRow {
-  /** Absent if a node of release 0.2.0 has listed the stream. */
   readonly usage?: { readonly bytes: number; readonly usedMs: number; readonly hasTtl: boolean };
   /** Absent for the default log, and for a client that may not know the name. */
   readonly shard?: string | undefined;

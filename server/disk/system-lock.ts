@@ -1,7 +1,7 @@
 /**
  * Locks a data directory twice. The volume lock excludes every process that shares the volume: it is a kernel lock
- * (kernel-lock.ts), or a socket file where the native addon or file system support is missing. The second lock is the
- * only one that release 0.1.0 takes.
+ * (kernel-lock.ts), or a socket file where the native addon or file system support is missing. The second lock names the
+ * process that holds the directory on Linux, and is the only one on Windows without the addon.
  */
 import { existsSync, realpathSync } from 'node:fs';
 import { readFile, realpath, rm, rmdir, stat, statfs, writeFile } from 'node:fs/promises';

@@ -147,7 +147,7 @@ export class WebSocketPeers implements PeerTransport {
     for (const [id, listed] of addresses) {
       const announced = outdated?.includes(id) ? this.#acceptor?.hellos.get(id)?.peerAddress : '';
       const address = announced !== undefined && isDialable(announced) ? announced : listed;
-      // An older leader may have committed such an address. The peer is dialled back when it connects.
+      // A membership that an earlier release stored can have such an address. The peer is dialled back when it connects.
       if (!isDialable(address)) continue;
       this.#guests.delete(id);
       if (this.#diallers.get(id)?.address === address) continue;

@@ -6,8 +6,8 @@
  * 3. A follower that receives much faster from a quorum than from the leader reports the leader as replaceable.
  * 4. A leader steps aside when a quorum reports that.
  *
- * If all links are slow or all nodes are overloaded, the test fails, and no election interrupts the transfers. Older releases
- * report nothing, and so are sent no test. Safety does not depend on any of this.
+ * If all links are slow or all nodes are overloaded, the test fails, and no election interrupts the transfers.
+ * Safety does not depend on any of this.
  */
 import type { Clock } from '../../common/clock.js';
 import { LinkTest, testedBytesPerMsMax } from '../peers/link-test.js';

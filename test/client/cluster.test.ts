@@ -68,6 +68,7 @@ t.test('a page that does not answer the request is rejected as corrupt', async (
     offset,
     next,
     commitOffset: next,
+    lineage: 1,
     batches: Buffer.concat(batches),
   });
   t.equal(verifyPage(page(0, 2 * headerBytes, one, two), 0).length, 2);

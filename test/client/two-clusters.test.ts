@@ -13,10 +13,7 @@ const { signal } = new AbortController();
 function connecting(alone: Partial<NodeStatus>, delayMs: number) {
   const fake = new FakeCluster(3);
   const status = async (address: string): Promise<NodeStatus> => {
-    const reply = {
-      lineage: 1,
-      ...(await fake.transport.open(address).service.status({}, signal)),
-    };
+    const reply = await fake.transport.open(address).service.status({}, signal);
     if (reply.nodeId === 'n1') return { ...reply, nodes: reply.nodes.slice(0, 1), ...alone };
     await new Promise<void>((resolve) => fake.clock.after(delayMs, resolve));
     return reply;

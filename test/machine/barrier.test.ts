@@ -4,11 +4,11 @@ import { LogLogError } from '../../index.js';
 import { Barrier } from '../../machine/barrier.js';
 
 t.test('a machine that stops fails barriers whose question is still open', async (t) => {
-  const end = deferred<{ end: number }>();
+  const end = deferred<{ end: number; lineage: number }>();
   const barrier = new Barrier(() => end.promise);
   const passing = barrier.pass();
   barrier.fail(new LogLogError('MACHINE_STOPPED', 'apply has thrown'));
-  end.resolve({ end: 10 });
+  end.resolve({ end: 10, lineage: 1 });
   await t.rejects(passing, { code: 'MACHINE_STOPPED' });
   barrier.advance(10);
   await barrier.pass();

@@ -212,7 +212,7 @@ t.test('a client gives pages the verdicts of the reference decoder', async (t) =
     const sample = new Sample(seed);
     const { bytes, start } = sample;
     const next = start.offset + bytes.length + Number(sample.below(20) === 0);
-    const page = { offset: start.offset, next, batches: bytes, commitOffset: next };
+    const page = { offset: start.offset, next, batches: bytes, commitOffset: next, lineage: 1 };
     const offset = start.offset + sample.pick([0, 0, 0, -1, headerBytes - 1, headerBytes, 500]);
     const chain = sample.pick([start.chain, undefined]);
     await verdicts.compare(

@@ -128,6 +128,7 @@ const nodeStatus: fc.Arbitrary<NodeStatus> = record({
   firstOffset: integer,
   durableOffset: integer,
   commitOffset: integer,
+  lineage: integer,
   endOffset: integer,
   chain: hex(32),
   dataEnd: integer,
@@ -166,6 +167,7 @@ const page = record({
   offset: integer,
   next: integer,
   commitOffset: integer,
+  lineage: integer,
   batches: bytes({ maxLength: 500 }),
 });
 
@@ -233,7 +235,10 @@ const all: Record<string, Carried> = {
     record({ type: fc.constant('credits' as const), pages: uint32 }),
   ),
   endRequest: carried(loglogMethods.end.request, record({ linearizable: fc.boolean() }, clusterId)),
-  endReply: carried(loglogMethods.end.reply, record({ end: integer, dataEnd: integer })),
+  endReply: carried(
+    loglogMethods.end.reply,
+    record({ end: integer, dataEnd: integer, lineage: integer }),
+  ),
   statusRequest: carried(loglogMethods.status.request, record({}, clusterId)),
   statusReply: carried(codec.statusReply, nodeStatus),
   transferRequest: carried(loglogMethods.transfer.request, record({}, { to: name, ...clusterId })),
@@ -296,7 +301,7 @@ const sentBatch = {
   message: { kind: 'data', sequence: 2, stagedAt: ['n1', 'n2'], body },
 } as const;
 const sentBody = { type: 'message', message: { epoch: 1, sequence: 2, body } } as const;
-const sentPage = { offset: 1, next: 2, commitOffset: 3, batches: body };
+const sentPage = { offset: 1, next: 2, commitOffset: 3, lineage: 1, batches: body };
 
 t.test('a body is the last field, and is decoded without a copy', async (t) => {
   const encodedBatch = codec.writeRequest.encode(sentBatch);

@@ -20,6 +20,9 @@ import { isLoss } from '../../log/corruption.js';
 import { isTooLate } from '../../log/trim.js';
 import { ReadPositions } from './read-positions.js';
 
+/** A page without its lineage, which the service adds. */
+export type LogPage = Omit<Page, 'lineage' | 'restoredAt'>;
+
 /** A page is at most this long, unless a single batch is longer. */
 export const pageBytesMax = 4 * 2 ** 20;
 
@@ -93,7 +96,7 @@ export class Readers {
     request: ReadRequest,
     signal: AbortSignal,
     waitForCapacity?: WaitForCapacity,
-  ): Promise<Page> {
+  ): Promise<LogPage> {
     checkOffset(request.offset);
     checkLimit(request.limit);
     if (!Number.isSafeInteger(request.waitMs) || request.waitMs < 0) {
@@ -121,7 +124,7 @@ export class Readers {
     return page;
   }
 
-  tail(request: TailRequest, handlers: TailHandlers): TailStream {
+  tail(request: TailRequest, handlers: TailHandlers<LogPage>): TailStream {
     checkOffset(request.offset);
     checkLimit(request.limit);
     if (this.#stopped !== null) throw this.#stopped;
@@ -141,7 +144,7 @@ export class Readers {
   }
 
   /** The page at an offset, empty at the end. */
-  page(offset: number, limit: number): Page | Promise<Page> {
+  page(offset: number, limit: number): LogPage | Promise<LogPage> {
     const { log, readableOffset: commitOffset } = this.#store;
     this.#history.checkRetained(offset);
     if (offset >= commitOffset) {
@@ -181,14 +184,14 @@ export class Readers {
     for (const tail of this.#tails) tail.end(error);
   }
 
-  async #readEvicted(offset: number, bytesMax: number, commitOffset: number): Promise<Page> {
+  async #readEvicted(offset: number, bytesMax: number, commitOffset: number): Promise<LogPage> {
     const page = await this.#archiveGate.run(() =>
       this.#history.read(offset, bytesMax, commitOffset),
     );
     return { offset: page.offset, next: page.next, commitOffset, batches: page.bytes };
   }
 
-  async #readDisk(offset: number, bytesMax: number, commitOffset: number): Promise<Page> {
+  async #readDisk(offset: number, bytesMax: number, commitOffset: number): Promise<LogPage> {
     this.diskReads.running += 1;
     try {
       const page = await this.#store.log.read(offset, bytesMax, commitOffset);
@@ -242,7 +245,7 @@ export class Readers {
 class Tail implements TailStream {
   readonly #readers: Readers;
   readonly #limit: number;
-  readonly #handlers: TailHandlers;
+  readonly #handlers: TailHandlers<LogPage>;
   readonly #onEnd: () => void;
   #offset: number;
   /** Where the tail began, until it has caught up for the first time. */
@@ -255,7 +258,7 @@ class Tail implements TailStream {
   constructor(
     readers: Readers,
     { offset, limit }: TailRequest,
-    handlers: TailHandlers,
+    handlers: TailHandlers<LogPage>,
     onEnd: () => void,
   ) {
     this.#readers = readers;
@@ -322,7 +325,7 @@ class Tail implements TailStream {
     }
   }
 
-  #nextPage(): Page | Promise<Page> {
+  #nextPage(): LogPage | Promise<LogPage> {
     const read = () => this.#readers.page(this.#offset, this.#limit);
     const room = this.#readers.hasMore(this.#offset)
       ? this.#handlers.waitForCapacity?.()
@@ -330,7 +333,7 @@ class Tail implements TailStream {
     return room === undefined ? read() : room.then(read);
   }
 
-  async #deliverLater(page: Promise<Page>): Promise<void> {
+  async #deliverLater(page: Promise<LogPage>): Promise<void> {
     try {
       const read = await page;
       if (this.#state === 'closed') return;
@@ -343,7 +346,7 @@ class Tail implements TailStream {
     this.advance();
   }
 
-  #deliver(page: Page): void {
+  #deliver(page: LogPage): void {
     this.#credits -= 1;
     this.#hasBegun = true;
     this.#offset = page.next;
