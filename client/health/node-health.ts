@@ -2,7 +2,7 @@
  * The client's one judgement of the nodes of a log. Every call that has a choice of nodes asks it.
  *
  * A node is judged by its last status request. It is unreachable if that failed, impaired if the node said so
- * (server/replica/self-check.ts), and otherwise healthy. A node is avoided only while another is known to be better, so
+ * (server/replica/health/self-check.ts), and otherwise healthy. A node is avoided only while another is known to be better, so
  * calls stay where they are during an election, and under a load that slows all nodes.
  *
  * Calls that are answered in time cause no status requests. A late one does, through `watch`.

@@ -53,7 +53,7 @@ export const incarnationMutations: readonly Mutation[] = [
     'conflict-forgotten',
     'truncates committed entries when it restarts after a conflict',
     [
-      'void this.#parts.store.saveCheckpoint().then(() => this.#reportFailure(reason));',
+      'void this.#consensus.store.saveCheckpoint().then(() => this.#reportFailure(reason));',
       'this.#reportFailure(reason);',
       'Replica',
     ],

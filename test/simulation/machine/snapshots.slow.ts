@@ -106,6 +106,7 @@ t.test(
     const machine = await open('machine');
     await clock.run(submit(machine, 500));
     await clock.run(machine.snapshot());
+    const { lineage } = await clock.run(cluster.client().end());
     const counts = new Set<number | undefined>();
     for (let delayMs = 0; delayMs < 30; delayMs += 1) {
       const store = await KeyValueStore.open(null);
@@ -122,7 +123,7 @@ t.test(
         onFailed: () => undefined,
       });
       const scope = new Scope(clock, 'restoring', { timeoutMs: delayMs });
-      await clock.run(snapshots.restore(scope.signal).catch(() => undefined));
+      await clock.run(snapshots.restore(scope.signal, lineage).catch(() => undefined));
       if (store.applied > 0) counts.add(store.get('count'));
     }
     t.same([...counts], [machine.store.get('count')]);
@@ -199,7 +200,8 @@ t.test('a copy of a state that is replaced meanwhile is not completed', async (t
   const data = Buffer.alloc(0);
   const begin = { kind: 'begin', session, number: 1, data } as const;
   snapshots.received(begin, { offset: 0, end: 1, time: new Date(0), data });
-  await clock.run(snapshots.restore(new Scope(clock, 'restoring', {}).signal));
+  const { lineage } = await clock.run(client.end());
+  await clock.run(snapshots.restore(new Scope(clock, 'restoring', {}).signal, lineage));
   await clock.pass(5000);
   const kinds = new Set<string | undefined>();
   const read = async () => {

@@ -2,8 +2,8 @@
  * Decides when an impairment ends the readiness of a replica. Clients avoid an impaired node at once, because that is
  * cheap. A load balancer must not drop every node for an election or a burst of writes.
  */
-import type { Impairment } from '../../proto/node-status.js';
-import { electionTicks } from './create-raft.js';
+import type { Impairment } from '../../../proto/node-status.js';
+import { electionTicks } from '../create-raft.js';
 import type { SelfCheck } from './self-check.js';
 
 /** Allows for an election with one split vote. */

@@ -9,15 +9,15 @@
  * If all links are slow or all nodes are overloaded, the test fails, and no election interrupts the transfers.
  * Safety does not depend on any of this.
  */
-import type { Clock } from '../../common/clock.js';
-import { LinkTest, testedBytesPerMsMax } from '../peers/link-test.js';
-import type { PeerLinks } from '../peers/peer-links.js';
-import type { LateLeader, NodeReport } from '../peers/peer-messages.js';
-import { isQuorum, isVoter } from '../raft/quorum.js';
-import type { NodeId } from '../raft/types.js';
-import type { LogSettings } from '../settings/log-settings.js';
-import { electionTicks } from './create-raft.js';
-import type { RaftDriver } from './raft-driver.js';
+import type { Clock } from '../../../common/clock.js';
+import { LinkTest, testedBytesPerMsMax } from '../../peers/link-test.js';
+import type { PeerLinks } from '../../peers/peer-links.js';
+import type { LateLeader, NodeReport } from '../../peers/peer-messages.js';
+import { isQuorum, isVoter } from '../../raft/quorum.js';
+import type { NodeId } from '../../raft/types.js';
+import type { LogSettings } from '../../settings/log-settings.js';
+import { electionTicks } from '../create-raft.js';
+import type { RaftDriver } from '../raft-driver.js';
 
 /** The unit of the two thresholds below is the election timeout, and at least this. */
 const unitMsMin = 1000;

@@ -6,13 +6,13 @@
  * the batches do. While the log grows, a follower therefore times a ReadIndex request until it can serve the offset in the
  * reply. Time is counted in Raft ticks, so a pause of the process is no impairment. Safety does not depend on any of this.
  */
-import type { Impairment } from '../../proto/node-status.js';
-import type { Raft } from '../raft/raft.js';
-import type { LogSettings } from '../settings/log-settings.js';
-import { electionTicks } from './create-raft.js';
-import type { RaftDriver } from './raft-driver.js';
-import type { Readers } from './read/readers.js';
-import type { Store } from './store.js';
+import type { Impairment } from '../../../proto/node-status.js';
+import type { Raft } from '../../raft/raft.js';
+import type { LogSettings } from '../../settings/log-settings.js';
+import { electionTicks } from '../create-raft.js';
+import type { RaftDriver } from '../raft-driver.js';
+import type { Readers } from '../read/readers.js';
+import type { Store } from '../store.js';
 
 /** A delay counts as an impairment after this long, or after an election timeout if that is longer. */
 const delayMsMin = 1000;

@@ -1,5 +1,5 @@
 /** Finds the voters that this node has no working link to. Between two followers, Raft notices that only in an election. */
-import type { NodeId } from '../raft/types.js';
+import type { NodeId } from '../../raft/types.js';
 
 /** A connected peer reports every second. */
 const silentSecondsMin = 5;
