@@ -32,6 +32,8 @@ export interface DirectoryEnvironment {
   readonly random: RandomSource;
   readonly clock: Clock;
   readonly neighbours: Neighbours;
+  /** The peer protocol version at which a new cluster begins; simulations lower it. */
+  readonly bootstrapVersion?: number | undefined;
   /** Called with the reason when the disk is full, and with null when it has space again, until the replica takes over. */
   readonly onStalled?: (reason: string | null) => void;
 }

@@ -47,6 +47,8 @@ export interface NetworkOptions {
   /** Nodes that are not members yet. */
   readonly spares?: readonly NodeId[];
   readonly seed?: number;
+  /** The peer protocol version at which the cluster begins. */
+  readonly version?: number;
   readonly core?: Partial<RaftOptions>;
 }
 
@@ -67,12 +69,17 @@ export class Network {
   /** Whether drivers and disks do their work at once. */
   prompt = true;
   readonly #options: NetworkOptions;
+  readonly #founding: RaftOptions['founding'];
   readonly #cuts = new Set<string>();
   #incarnations = firstIncarnation;
 
   constructor(options: NetworkOptions = {}) {
     const { voters = ['a', 'b', 'c'], learners = [], spares = [] } = options;
-    this.#options = { ...options, voters, learners };
+    this.#options = options;
+    this.#founding = {
+      ...foundingOf(voters, learners),
+      version: options.version ?? peerVersions.min,
+    };
     for (const id of [...voters, ...learners, ...spares]) {
       const disk = new SimulatedDisk();
       if (spares.includes(id)) disk.renew(this.#nextIncarnation());
@@ -89,15 +96,15 @@ export class Network {
       };
       this.nodes.set(id, node);
     }
-    this.checks = new NetworkChecks(this.nodes, foundingOf(voters, learners));
+    this.checks = new NetworkChecks(this.nodes, this.#founding);
     for (const node of this.all) this.#announce(node, true);
   }
 
   optionsOf(id: NodeId): RaftOptions {
-    const { voters = [], learners = [], seed = 1, core = {} } = this.#options;
+    const { seed = 1, core = {} } = this.#options;
     return {
       id,
-      founding: foundingOf(voters, learners),
+      founding: this.#founding,
       ...smallOptions,
       seed: seed * 31 + id.charCodeAt(0),
       ...core,

@@ -1,6 +1,7 @@
 /** The end of a run: the cluster heals and goes on, and then everything is looked at. */
 import { LogLogError } from '../../../proto/errors.js';
 import { verifyDirectory } from '../../../server/offline/verify-directory.js';
+import { peerVersions } from '../../../server/raft/types.js';
 import { checkHistory } from '../checker/checker.js';
 import type { SimulatedNode } from '../../../testing/simulated-cluster.js';
 import { directory } from '../../../testing/simulated-cluster.js';
@@ -44,6 +45,7 @@ export async function endRun(world: World, workload: Workload, recorder: Recorde
   await recover(world, members, workload, recorder);
   const { monitor } = world;
   await until(world, 'all members', () => members.every((node) => monitor.isCaughtUp(node)));
+  await until(world, 'the current version', () => monitor.membership.version >= peerVersions.min);
   if (voters.length > 1) await outliveLeader(world, recorder);
   await findAllRot(world);
   await within(world, 'every client to be answered', workload.finish());
@@ -83,10 +85,6 @@ async function endInDoubt(world: World, workload: Workload, recorder: Recorder):
 /** The backlog is uploaded and evicted, after which the log no longer grows. */
 async function drainArchive(world: World): Promise<void> {
   const { cluster, bucket, monitor } = world;
-  // Early crashes can keep a new cluster from finalizing automatically.
-  const client = cluster.client('finalize');
-  await within(world, 'finalizing', client.changeMembers({ type: 'finalize' }));
-  await cluster.clock.run(client.close());
   for (let round = 0; round < drainRoundsMax; round += 1) {
     await until(world, 'the archive to catch up', () => bucket?.isDrained === true);
     const { committedEnd } = monitor;

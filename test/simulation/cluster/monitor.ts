@@ -74,10 +74,10 @@ export class Monitor {
   readonly #watches = new Set<Watch>();
   readonly #onBatch = (batch: Stored) => this.#holds(() => this.#matching.add(batch));
 
-  constructor(cluster: SimulatedCluster, stagingBytesMax: number) {
+  constructor(cluster: SimulatedCluster, stagingBytesMax: number, bootstrapVersion?: number) {
     this.#stagingBytesMax = stagingBytesMax;
     const founders = cluster.founders.map(({ id }) => id);
-    const founding = { ...foundedBy(founders, new Map()), offset: 0, end: 0 };
+    const founding = { ...foundedBy(founders, new Map(), bootstrapVersion), offset: 0, end: 0 };
     this.#committed = new CommittedLog(founding, (problem) => this.report(problem));
     this.#emptyLog = () => new DiskLog(founding, () => genesisChain(cluster.founding.clusterId));
     this.#watched = cluster.nodes.map((node, index) => ({

@@ -3,6 +3,7 @@
  * out when a failure is shrunk. Each seed has its own mix of faults (swarm testing: Groce et al.,
  * "Swarm Testing", 2012), because many failures need some fault to be absent.
  */
+import { foundingVersion } from '../../../server/raft/types.js';
 import type { NodeOptions } from '../../../server/settings/options.js';
 import { Dice } from './dice.js';
 import type { FaultName } from './faults.js';
@@ -53,6 +54,8 @@ export interface Plan {
   readonly disk: { readonly usualMs: number; readonly slowMs: number; readonly slowShare: number };
   /** The size from which writes omit the fill pattern, if not the default. */
   readonly largeWriteBytes?: number;
+  /** Set if the cluster begins at the oldest stored version, which a leader then raises. */
+  readonly bootstrapVersion?: number;
   readonly peerDelayMsMax: number;
   readonly clients: readonly ClientPlan[];
   /** Clients change at random how many followers they upload to. */
@@ -109,6 +112,7 @@ export function drawPlan(seed: number, mode: Mode): Plan {
       slowShare: dice.pick([0, 0.01, 0.1]),
     },
     ...drawLargeWrites(dice.stream('large writes')),
+    ...(dice.stream('version').chance(0.25) && { bootstrapVersion: foundingVersion }),
     peerDelayMsMax: dice.pick([0.5, 1, 5, 30]),
     clients: [
       ...drawClients(dice.stream('clients'), size, durationMs),

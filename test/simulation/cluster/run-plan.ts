@@ -60,11 +60,12 @@ export async function runPlan(plan: Plan): Promise<RunResult> {
       : {},
     archiveDeleteDelayMs: 20_000,
     largeWriteBytes: plan.largeWriteBytes,
+    bootstrapVersion: plan.bootstrapVersion,
     diskDelayMs: () => diskDice.fraction() * (diskDice.chance(slowShare) ? slowMs : usualMs),
   });
   const { clock } = cluster;
   const stagingBytesMax = node.stagingBytesMax ?? defaults.stagingBytesMax;
-  const monitor = new Monitor(cluster, stagingBytesMax);
+  const monitor = new Monitor(cluster, stagingBytesMax, plan.bootstrapVersion);
   const story = new Story(clock);
   const world = new World(cluster, plan, story, monitor);
   const recorder = new Recorder(clock);

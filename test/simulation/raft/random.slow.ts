@@ -1,4 +1,5 @@
 import t from 'tap';
+import { foundingVersion, peerVersions } from '../../../server/raft/types.js';
 import type { Test } from 'tap';
 import type { RandomSource } from '../../../common/clock.js';
 import { findMember } from '../../../server/raft/membership.js';
@@ -60,7 +61,8 @@ class Chaos {
     this.#loses = seed % 2 === 0;
     // Small limits, so that everything that can be full is full now and then.
     const core = { inflightMessagesMax: 3, inflightBytesMax: 120, recentMarksMax: 4 };
-    this.network = new Network({ ...members, spares, seed, core });
+    const version = seed % 3 === 0 ? foundingVersion : peerVersions.min;
+    this.network = new Network({ ...members, spares, seed, core, version });
     this.#changes = spares.length > 0;
     this.network.prompt = false;
   }
@@ -257,6 +259,7 @@ function checkAgreement(t: Test, network: Network): void {
   const [leader] = leaders;
   const log = leader?.log;
   t.strictSame(leader?.core.membership.previousVoters, [], 'the change of voters is complete');
+  t.equal(leader?.core.membership.version, peerVersions.min, 'an old version is raised');
   for (const node of network.all) {
     if (leader?.core.admittedIncarnation(node.id) === 0) {
       t.notOk(node.core.admitted, `${node.id} knows that it is no member`);
