@@ -25,6 +25,7 @@ import { segmentsIn } from '../log/segment.js';
 import type { LogSettings } from '../settings/log-settings.js';
 import { invalid } from '../settings/host-port.js';
 import { defaults } from '../settings/options.js';
+import { neededSpace } from '../disk/reserved-space.js';
 import { firstIncarnation } from '../raft/types.js';
 import type { PeerState } from '../raft/types.js';
 
@@ -163,13 +164,16 @@ export async function openDirectory(
 
 function spaceForStart(
   disk: Disk,
-  { name, directory, logger }: LogSettings,
+  { name, directory, logger, segmentBytesMax = defaults.segmentBytesMax }: LogSettings,
   { clock, onStalled }: DirectoryEnvironment,
 ): DiskSpace {
   const space = new DiskSpace(clock, (reason) => {
     onStalled?.(reason);
     if (reason === null) return;
-    logger.warn({ reason }, 'disk is full; waiting for space to start');
+    logger.warn(
+      { reason: `${reason}; ${neededSpace(segmentBytesMax, 1)}` },
+      'disk is full; waiting for space to start',
+    );
     // If this fails too, only the operator can free space.
     releaseBallastIfFull(disk, directory).catch(() => undefined);
   });

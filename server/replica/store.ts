@@ -12,6 +12,7 @@ import { ownedCopy } from '../../proto/owned-bytes.js';
 import type { BaseFile } from '../log/base.js';
 import { beginInstall, finishInstall, loadBase } from '../log/base.js';
 import { dropCheckpointsAfter, loadCheckpoint, saveCheckpoint } from '../log/checkpoint.js';
+import { preallocateBytes } from '../disk/reserved-space.js';
 import type { Disk } from '../disk/disk.js';
 import { DiskError } from '../disk/disk.js';
 import { createReserve, releaseReserve } from '../disk/reserve-file.js';
@@ -36,7 +37,6 @@ const checkpointBatchesMax = 50_000;
 
 /** Sealed segments whose index is kept in memory. */
 export const indexCacheMax = 64;
-export const preallocateBytes = 8 * 2 ** 20;
 
 /** While a base is installed, the disk holds it three times, and two copies each of the old base and its checkpoints. */
 const installCopies = 7;

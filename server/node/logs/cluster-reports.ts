@@ -1,7 +1,8 @@
 /** The state of all named logs, as the reachable nodes last reported it. It is advisory and may be stale. */
 import type { ListLogsReply, LogHost, LogInfo, ReplicaInfo } from '../../../proto/logs.js';
 import { missingBytes } from '../../../proto/logs.js';
-import { fittingBytes, reservedBytes } from '../../replica/space/disk-quota.js';
+import { fittingBytes } from '../../replica/space/disk-quota.js';
+import { reservedBytes } from '../../disk/reserved-space.js';
 import type { Replica } from '../../replica/replica.js';
 import type { Catalogue, LiveRecord } from '../../log/catalogue.js';
 import { findRecord, heldBy, isLive } from '../../log/catalogue.js';

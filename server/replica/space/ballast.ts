@@ -4,7 +4,7 @@
  */
 import { ballastName, createFiller, removeFiller } from '../../disk/reserve-file.js';
 import type { Store } from '../store.js';
-import { reservedBytes } from './disk-quota.js';
+import { reservedBytes } from '../../disk/reserved-space.js';
 
 export class Ballast {
   readonly #store: Store;

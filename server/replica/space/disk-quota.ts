@@ -8,24 +8,14 @@
 import { LogLogError } from '../../../proto/errors.js';
 import { blockBytes } from '../../disk/disk.js';
 import type { DiskRoom } from '../../disk/disk-room.js';
+import { neededSpace, reservedBytes } from '../../disk/reserved-space.js';
 import type { NodeReport } from '../../peers/peer-messages.js';
 import { quorumValue } from '../../raft/quorum.js';
 import type { Membership, NodeId } from '../../raft/types.js';
 import type { Store } from '../store.js';
-import { preallocateBytes } from '../store.js';
-
-/** For control batches, the first chunk of a new segment, and both copies of a base. */
-const controlBytesMax = 4 * 2 ** 20;
 
 /** The file header and the index of a segment, each rounded up to whole blocks. */
 const segmentOverheadBytes = 4 * blockBytes;
-
-/** Free space that appends may not use: 12 MiB with the default segment size. */
-export function reservedBytes(segmentBytesMax: number): number {
-  return (
-    Math.min(preallocateBytes, segmentBytesMax) + Math.min(controlBytesMax, 2 * segmentBytesMax)
-  );
-}
 
 /** How many bytes of a log fit into this much disk space. */
 export function fittingBytes(diskBytes: number, segmentBytesMax: number): number {
@@ -95,10 +85,11 @@ export class DiskQuota {
 
   /** Why appends do not fit, for status and metrics; null if they do. */
   get shortage(): string | null {
-    const { endOffset, tip } = this.#parts.store;
+    const { store, logCount } = this.#parts;
+    const { endOffset, tip, files } = store;
     const wanted = this.#rejected?.dataEnd === tip.dataEnd ? this.#rejected.end : 0;
     if (Math.max(endOffset - this.#unsyncedBytes, wanted) > this.#ownLimit)
-      return `the disk is full, ${exceptReserve}`;
+      return `the disk is full, ${exceptReserve}; ${neededSpace(files.format.segmentBytesMax, logCount())}`;
     return wanted > this.#quorumLimit ? quorumIsFull : null;
   }
 

@@ -10,7 +10,7 @@ import type { LogSettings } from '../../settings/log-settings.js';
 import { holdingCursors, isProtected, machineCursors } from '../../log/cursors.js';
 import { apartMsMax } from '../cluster-clock.js';
 import type { AgeRoller } from './age-roller.js';
-import { reservedBytes } from './disk-quota.js';
+import { reservedBytes } from '../../disk/reserved-space.js';
 import type { Removal, RemovalPolicy } from './removal-loop.js';
 import type { RetentionLimits } from './retention-limits.js';
 import { SegmentAges } from './segment-ages.js';

@@ -1,0 +1,38 @@
+/** The first start on a disk without free space loses nothing, and names enough space to continue. */
+import { execFile } from 'node:child_process';
+import { mkdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
+import t from 'tap';
+import { sized } from '../support/sizes.js';
+import { temporaryDirectory } from '../support/temporary.js';
+import { canMount } from '../system/nemesis/namespace.js';
+import { isAtLeast, lastVersion, versions } from './releases.js';
+import type { Jobs } from './stored-embedded.js';
+import { checkEmbedded } from './stored-embedded.js';
+import { expectedIn, unpack } from './stored-release.js';
+
+const skip = !(await canMount()) && 'mount namespaces are unavailable';
+const program = fileURLToPath(new URL('full-disk-main.js', import.meta.url));
+
+async function startOnFullDisk(directory: string, segmentBytesMax: number): Promise<unknown> {
+  const command = ['-rm', process.execPath, program, directory, String(segmentBytesMax)];
+  return JSON.parse((await promisify(execFile)('unshare', command)).stdout);
+}
+
+const embedded = versions.filter((version) => isAtLeast(version, '0.3.0'));
+
+for (const version of sized(['0.3.0', lastVersion] as const, embedded))
+  t.test(`the data of ${version} is whole after a start on a full disk`, { skip }, async (t) => {
+    const root = await unpack(t, version);
+    const directory = join(root, 'embedded');
+    t.match(await startOnFullDisk(directory, 256 * 1024), { value: 'the full disk' });
+    await checkEmbedded(t, version, directory, await expectedIn<Jobs | null>(root, 'embedded'));
+  });
+
+t.test('a new directory waits for the space that it names', { skip }, async (t) => {
+  const directory = join(await temporaryDirectory(t), 'data');
+  await mkdir(directory);
+  t.same(await startOnFullDisk(directory, 64 * 2 ** 20), { neededMiB: 48, value: 'the full disk' });
+});
