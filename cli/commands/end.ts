@@ -22,11 +22,9 @@ export function endCommand(): Command {
     .addHelpText('after', examples('loglog append mine --expect $(loglog end)'))
     .action((options: ClusterOptions & JsonOption) =>
       withClient(options, async (client) => {
-        const {
-          end,
-          dataEnd,
-          lineage = null,
-        } = await client.end({ timeoutMs: options.timeout ?? callTimeoutMs });
+        const { end, dataEnd, lineage } = await client.end({
+          timeoutMs: options.timeout ?? callTimeoutMs,
+        });
         await printResult(options, { end, dataEnd, lineage }, String(dataEnd));
       }),
     );

@@ -30,7 +30,7 @@ const calls = {
   read: { request: { offset: 2 ** 53 - 1, limit: 2 ** 32 - 1, waitMs: 250 }, reply: page },
   end: {
     request: { linearizable: true, clusterId: 'cluster-1' },
-    reply: { end: 2 ** 53 - 1, dataEnd: 0 },
+    reply: { end: 2 ** 53 - 1, dataEnd: 0, lineage: 1 },
   },
   status: { request: { clusterId: 'cluster-1' }, reply: status },
   trim: { request: { before: 17 }, reply: { firstOffset: 12 } },

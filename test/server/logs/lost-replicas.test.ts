@@ -97,7 +97,7 @@ t.test('an empty default log is not recovered', async (t) => {
 
 t.test('a replica is not recovered while a store of its node has more', async (t) => {
   const { site } = await withMachine(1);
-  const { end, lineage = 0 } = await site.use('a', (log) => log.end());
+  const { end, lineage } = await site.use('a', (log) => log.end());
   const beside = (applied: number, lineage: number, wasAhead = false) =>
     recover(site, 'n1', {
       acceptPartial: true,

@@ -205,7 +205,7 @@ t.test('an offset from before a revert moves no cursor', async (t) => {
   await run(client.append('.'.repeat(2000)));
   const cursor = client.cursor('machine/counter');
   await t.rejects(run(cursor[internal](point.end, { point })), { code: 'HISTORY_CHANGED' });
-  const { lineage = 0 } = await run(client.end());
+  const { lineage } = await run(client.end());
   const report = { machine: 'counter', stateBytes: 1, beginsSnapshot: false, lineage, point };
   await run(client[internal].reportState({ ...report, snapshotOffset: point.end }, {}));
   t.equal(await run(cursor.position()), 0);
