@@ -25,7 +25,7 @@ export function pairedRatio(ours: readonly number[], theirs: readonly number[]):
 }
 
 /** `ratios` has one value per round. */
-export function medianRatio(ratios: readonly number[]): Ratio {
+function medianRatio(ratios: readonly number[]): Ratio {
   const sorted = ratios.toSorted((one, other) => one - other);
   const outside = countOutside(sorted.length);
   return {

@@ -131,7 +131,7 @@ export async function inTurns<Side, Result>(
 }
 
 /** Lets the previous turn's background work end, such as compaction or writing the page cache. */
-export async function settle(): Promise<void> {
+async function settle(): Promise<void> {
   await sync();
   await untilIdle(100, 2000);
 }

@@ -5,19 +5,13 @@ import { fileURLToPath } from 'node:url';
 const programs = new Map(
   Object.entries({
     compare: 'compare/main.js',
-    events: 'events/main.js',
-    groups: 'groups/main.js',
-    keys: 'keys/main.js',
     links: 'links/main.js',
     idle: 'idle.js',
     pauses: 'pauses/main.js',
     peers: 'main.js',
-    scale: 'scale/main.js',
     single: 'single/main.js',
-    space: 'space/main.js',
     streams: 'streams/main.js',
     tables: 'tables/main.js',
-    takeover: 'takeover.js',
   }),
 );
 

@@ -12,7 +12,7 @@ import { inDirectory } from '../run.js';
 /** Below node_modules, TypeScript cannot resolve a package's imports of itself. */
 const cache = join(repositoryRoot, '.bench-cache');
 
-export interface Checkout {
+interface Checkout {
   readonly name: string;
   readonly path: string;
 }

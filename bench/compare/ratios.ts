@@ -51,7 +51,7 @@ function divide(dividends: number[] = [], divisors: number[] = []): number[] {
   return dividends.map((value, round) => value / (divisors[round] ?? Number.NaN));
 }
 
-export function withRange(values: readonly number[], unit: Unit): string {
+function withRange(values: readonly number[], unit: Unit): string {
   if (values.length === 0) return '–';
   const [middle, min, max] = [median(values), Math.min(...values), Math.max(...values)].map(
     formats[unit],

@@ -3,16 +3,16 @@ import { Queue, Worker } from 'bullmq';
 import type { Backend } from './backends.js';
 
 /** 100 bytes as JSON. */
-export const data = { text: 'x'.repeat(89) };
+const data = { text: 'x'.repeat(89) };
 
 export interface Rates {
   readonly adds: number;
   readonly completions: number;
 }
 
-export function queueOn({ connection, factory }: Backend, name = 'jobs'): Queue {
+function queueOn({ connection, factory }: Backend): Queue {
   const options = { connection, defaultJobOptions: { removeOnComplete: true } };
-  return new Queue(name, options as never, factory as never);
+  return new Queue('jobs', options as never, factory as never);
 }
 
 /** Returns the number of jobs. */

@@ -1,16 +1,12 @@
-/** The stores that `npm run bench -- keys` compares. Each stays up for the whole run. */
-import { fork } from 'node:child_process';
-import { once } from 'node:events';
+/** The stores that the table `keys` compares. Each stays up for the whole run. */
 import { Redis } from 'ioredis';
 import type { Keys } from '../../index.js';
 import { open } from '../../index.js';
 import type { Defer } from '../jobs/backends.js';
 import { startThreeNodes, syncedRedis } from '../jobs/backends.js';
 
-export const operationNames = ['get', 'set', 'increment'] as const;
-
 /** Each takes the number of a key. */
-export type Store = Record<(typeof operationNames)[number], (key: number) => Promise<unknown>>;
+type Store = Record<'get' | 'set', (key: number) => Promise<unknown>>;
 
 /** 100 bytes as JSON. */
 const value = { text: 'x'.repeat(89) };
@@ -20,28 +16,19 @@ const ttlMs = 3_600_000;
 /** As long as the key of a session. */
 const keyOf = (number: number): string => `session/${String(number).padStart(32, '0')}`;
 
-export function storeOn(keys: Keys): Store {
+function storeOn(keys: Keys): Store {
   return {
     get: (key) => keys.get(keyOf(key)),
     set: (key) => keys.set(keyOf(key), value, { ttlMs }),
-    increment: (key) => keys.increment(`hits/${key}`, { ttlMs }),
   };
 }
 
-async function openKeys(directory: string, defer: Defer): Promise<Keys> {
-  const { keys, close } = await open({ directory, handleSignals: false });
-  defer(close);
-  return keys;
-}
-
-/** `start` resolves with undefined if the server is not installed. */
+/** Each resolves with undefined if the server is not installed. */
 export const systems = {
-  embedded: async (directory, defer) => storeOn(await openKeys(directory, defer)),
-  async attached(directory, defer) {
-    const owner = fork(new URL('../compare/idle-owner.js', import.meta.url), [directory]);
-    defer(() => (owner.kill(), once(owner, 'exit')));
-    await once(owner, 'message');
-    return storeOn(await openKeys(directory, defer));
+  async embedded(directory, defer) {
+    const { keys, close } = await open({ directory, handleSignals: false });
+    defer(close);
+    return storeOn(keys);
   },
   'three-nodes': async (directory, defer) =>
     storeOn((await startThreeNodes(directory, defer)).keys),
@@ -53,12 +40,9 @@ export const systems = {
     return {
       get: async (key) => JSON.parse((await redis.get(keyOf(key))) ?? 'null') as unknown,
       set: (key) => redis.set(keyOf(key), JSON.stringify(value), 'PX', ttlMs),
-      increment: (key) => redis.incr(`hits/${key}`),
     };
   },
 } satisfies Record<string, (directory: string, defer: Defer) => Promise<Store | undefined>>;
-
-export type SystemName = keyof typeof systems;
 
 /** Returns calls per second, on keys that are spread over the first `keyCount`. */
 export async function rateOf(

@@ -228,7 +228,7 @@ interface Answer {
 }
 
 /** Rejects when there is no answer: nodes without a leader give none. */
-export async function ask(connection: NatsConnection, what: string, body: object): Promise<Answer> {
+async function ask(connection: NatsConnection, what: string, body: object): Promise<Answer> {
   const request = connection.request(`$JS.API.${what}`, Buffer.from(JSON.stringify(body)));
   const reply = await orDeadline(answerTimeoutMs, `JetStream: ${what}`, request);
   const answer = JSON.parse(reply.toString()) as Answer;

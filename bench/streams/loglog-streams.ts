@@ -17,11 +17,7 @@ export class StreamsCluster extends LocalCluster {
   /** The URL of each node's streams, the leader's first. */
   readonly roots: string[] = [];
 
-  static async start(
-    directory: string,
-    count: number,
-    flags: readonly string[] = [],
-  ): Promise<StreamsCluster> {
+  static async start(directory: string, count: number): Promise<StreamsCluster> {
     const basePort = await freeBasePort(count);
     const cluster = new StreamsCluster({
       directory,
@@ -29,7 +25,6 @@ export class StreamsCluster extends LocalCluster {
       count,
       name: 'bench',
       logLevel: 'error',
-      flags,
     });
     try {
       await cluster.start();

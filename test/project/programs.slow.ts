@@ -12,7 +12,6 @@ const programs = {
   linearizability: 'system/linearizability/main.js',
   check: 'simulation/checker/check.js',
   bench: '../bench/main.js',
-  scale: '../bench/scale/main.js',
 } as const;
 type Program = keyof typeof programs;
 
@@ -24,10 +23,6 @@ const defaults: readonly (readonly [Program, RegExp])[] = [
   ['linearizability', /--histories <count> .*\(default: 10\) .*--stale-reads /],
   ['check', /Usage: check .*<file>/],
   ['bench', /--quick .*--rounds <count> .*\(default: 9\) .*--peers <name,\.\.\.> /],
-  [
-    'scale',
-    /--only <part,\.\.\.> .* segments, sizes, readers, failover, memory, thread .*--quick /,
-  ],
 ];
 
 const wrong: readonly (readonly [Program, readonly string[], RegExp])[] = [
@@ -36,7 +31,6 @@ const wrong: readonly (readonly [Program, readonly string[], RegExp])[] = [
   ['mutants', ['--only', 'core,nothing'], /'nothing' is no mutant and no area\.$/],
   ['nemesis', ['--faults', 'fire'], /fire is no kind of fault\.$/],
   ['bench', ['--only', 'nothing'], /'nothing'/],
-  ['scale', ['--only', 'nothing'], /nothing is none of them/],
   ['check', [], /missing required argument 'file'$/],
   ['check', ['no-such-history'], /no such file or directory/],
   ['check', ['package.json'], /^error: package.json:1 is not a line of a history/],

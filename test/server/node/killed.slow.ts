@@ -94,7 +94,7 @@ t.test('every acknowledged entry survives the death of all nodes at once', async
   }
 });
 
-// `npm run bench -- scale --only failover` measures how long that takes.
+// `npm run bench -- pauses --only leader-killed` measures how long that takes.
 t.test('appends go on by themselves after the death of the leader', async (t) => {
   const { cluster, client } = await threeProcesses(t);
   const { term } = await client.status();
