@@ -8,6 +8,7 @@ import { stringify } from 'yaml';
 import { parseBoolean } from '../../common/parse/boolean.js';
 import { lacksUnit } from '../../common/parse/duration.js';
 import { checkSpelling, variableName } from '../../common/parse/setting-names.js';
+import { withOption } from '../../common/settings/table.js';
 import { LogLogError } from '../../proto/errors.js';
 import { invalid, missingUnitWarning } from '../shared/command-options.js';
 import type { Setting } from './configuration-file.js';
@@ -16,10 +17,8 @@ import { parsePath } from '../../common/paths.js';
 import { unknownVariables } from '../shared/variables.js';
 import { isTlsPath } from '../../common/tls-values.js';
 
-/** Options of a command by the names that a call has for them; one that is an object has options inside. */
-export interface NamedOptions {
-  readonly [name: string]: Option | NamedOptions;
-}
+/** Options of a command by the names that a call has for them, such as `retainBytes` or `tls.cert`. */
+type NamedOptions = Readonly<Record<string, Option>>;
 
 /** These options control how settings are loaded, and are not settings themselves. */
 const configOption = new Option('--config <file>', 'configuration file in YAML or JSON');
@@ -36,7 +35,7 @@ export class Configuration {
 
   constructor(command: Command, named: NamedOptions, others: readonly Option[]) {
     this.#command = command;
-    this.options = [...optionsIn(named), ...others];
+    this.options = [...Object.values(named), ...others];
     for (const option of this.options) {
       command.addOption(option).on(`option:${option.name()}`, (text?: string | null) => {
         this.#settings.set(option, { text: text ?? 'true', from: `--${option.name()}` });
@@ -110,14 +109,10 @@ export class Configuration {
 
   /** The values that were set explicitly, keyed as in `options`. The callee applies its own defaults. */
   valuesOf(options: NamedOptions): Record<string, unknown> {
-    const values: Record<string, unknown> = {};
+    let values: Record<string, unknown> = {};
     for (const [name, option] of Object.entries(options)) {
-      if (!(option instanceof Option)) {
-        const inner = this.valuesOf(option);
-        if (Object.keys(inner).length > 0) values[name] = inner;
-      } else if (this.#settings.has(option)) {
-        values[name] = this.#command.getOptionValue(option.attributeName());
-      }
+      if (this.#settings.has(option))
+        values = withOption(values, name, this.#command.getOptionValue(option.attributeName()));
     }
     return values;
   }
@@ -154,10 +149,6 @@ function interpreted(option: Option, setting: Setting): string | boolean {
 function defaultOf({ defaultValue, defaultValueDescription }: Option): Setting | undefined {
   if (defaultValue === undefined) return undefined;
   return { text: defaultValueDescription ?? String(defaultValue), from: 'default' };
-}
-
-function optionsIn(named: NamedOptions): Option[] {
-  return Object.values(named).flatMap((each) => (each instanceof Option ? each : optionsIn(each)));
 }
 
 /** Undefined if a flag that needs no value is switched off. */

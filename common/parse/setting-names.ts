@@ -4,16 +4,13 @@
  * variables of their own, and Kubernetes injects some for each service whose name starts with `loglog`.
  */
 import { LogLogError } from '../../proto/errors.js';
+import { keyOf, settingRows } from '../settings/table.js';
 
-/** The settings of all commands and of `open`, named like their flags. A test compares this list with those. */
-export const settingNames: readonly string[] = `
-  access advertise archive archive-interval archive-retain-age checkpoint-bytes cluster cluster-name config console
-  console-origins data election-timeout http id insecure join keep-history listen log-level long-poll peer-inflight-bytes
-  peer-listen peers recent-bytes reference-wait retain-age retain-bytes retain-free scrub-interval scrub-rate secret
-  secret-file segment-bytes staged-age staging-bytes staging-client-bytes streams streams-hot-bytes streams-origins
-  streams-threads timeout tls-ca tls-cert tls-key tls-server-name token volume-bytes zone`
-  .trim()
-  .split(/\s+/);
+/** The settings of all commands and of `open`, named like their flags. */
+export const settingNames: readonly string[] = [
+  ...settingRows.flatMap(([, row]) => keyOf(row) || []),
+  ...['config', 'secret', 'secret-file'],
+];
 
 /** The settings with which a client authenticates. The secret has no flag, which the process list would show. */
 export const credentialSettings: readonly string[] = [

@@ -1,8 +1,12 @@
 /** The settings of one log on one node. They include nothing about listeners or security. */
 import type { Logger } from '../../common/logger.js';
+import type { IntegerName } from '../../common/settings/table.js';
 import type { NodeId } from '../raft/types.js';
 
-export interface LogSettings {
+/** The integer options of the node. Infinity means no limit. */
+type Integers = Readonly<Record<Exclude<IntegerName, 'segmentBytesMax' | 'volumeBytes'>, number>>;
+
+export interface LogSettings extends Integers {
   /** Absent for the default log. */
   readonly name?: string;
   readonly id: NodeId;
@@ -17,26 +21,9 @@ export interface LogSettings {
   readonly logger: Logger;
   /** Undefined unless the user gave it: an existing directory has its own. */
   readonly segmentBytesMax: number | undefined;
-  readonly electionTimeoutMs: number;
-  readonly stagingBytesMax: number;
-  readonly stagingClientBytesMax: number;
-  readonly stagedAgeMsMax: number;
-  readonly recentBytesMax: number;
-  readonly peerInflightBytesMax: number;
-  readonly referenceWaitMs: number;
-  readonly checkpointBytesMax: number;
-  readonly scrubBytesPerSecondMax: number;
-  readonly scrubIntervalMs: number;
-  /** Infinity means no limit. */
-  readonly retainBytes: number;
-  /** Infinity means no limit. */
-  readonly retainAgeMs: number;
-  readonly retainFreeBytes: number;
   readonly keepHistory: boolean;
   /** A canonical URL, or `archiveOff`. */
   readonly archive: string | undefined;
-  readonly archiveIntervalMs: number;
-  readonly archiveRetainAgeMs: number;
   /** Set for the node of a command, whose directory may be a copy. Its entries would give the archive another history. */
   readonly onlyReadsArchive?: boolean | undefined;
 }

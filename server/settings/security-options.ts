@@ -24,13 +24,6 @@ export interface SecurityOptions {
   readonly insecure?: boolean;
 }
 
-export const securityOptionTypes: OptionTypes<SecurityOptions> = {
-  tls: optionTypes.object,
-  secret: optionTypes.text,
-  access: optionTypes.text,
-  insecure: optionTypes.flag,
-};
-
 const tlsTypes: OptionTypes<TlsPaths> = {
   cert: optionTypes.bytes,
   key: optionTypes.bytes,

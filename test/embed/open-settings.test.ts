@@ -110,7 +110,7 @@ t.test('the list of settings has those of all commands', async (t) => {
     'cluster',
     ...credentialSettings,
   ];
-  t.same(settingNames, [...new Set(names)].toSorted());
+  t.same(settingNames.toSorted(), [...new Set(names)].toSorted());
 });
 
 t.test('open and serve refuse a variable that resembles a setting', async (t) => {
