@@ -124,6 +124,8 @@ t.test('dev creates nothing inside a data directory, and its advice works', asyn
   const earlier = await temporaryDirectory(t);
   const options = { directory: join(earlier, 'loglog-data'), handleSignals: false };
   await rename(ofDev, options.directory);
+  await runDev(earlier);
+  t.same(await readdir(earlier), ['loglog-data'], 'dev continues the cluster in loglog-data');
   await t.rejects(open(options), /rename its directory to loglog-dev/);
   await rename(options.directory, join(earlier, 'loglog-dev'));
   await runDev(earlier);
