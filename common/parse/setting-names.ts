@@ -5,6 +5,7 @@
  */
 import { LogLogError } from '../../proto/errors.js';
 import { keyOf, settingRows } from '../settings/table.js';
+import { kubernetesVariable } from '../variable-names.js';
 
 /** The settings of all commands and of `open`, named like their flags. */
 export const settingNames: readonly string[] = [
@@ -30,6 +31,16 @@ const suffixes: readonly (readonly [settings: RegExp, suffix: RegExp])[] = [
   [/^(archive|cluster|join|peers)$/, /^(ur[il]s?|addr|address(es)?|hosts)$/],
   [/retain-age$/, /^(ms|seconds|days)$/],
 ];
+
+/** Names that other systems have for a setting, in lower case and without separators. `directory` is the option of `open`. */
+const synonyms: Readonly<Record<string, RegExp>> = {
+  cluster: /^(server|service)?(ur[il]|dsn|addr|address|endpoint|host|server|broker)(e?s)?$/,
+  peers: /^(nodes|members)$/,
+  data: /^(dir|directory)$/,
+  archive: /^(s3|archive)?bucket$|^s3url$/,
+  secret: /^(cluster|shared)secret$|^secretkey$|^password$/,
+  id: /^nodeid$/,
+};
 
 /** `node --env-file` makes the mark part of the first name. */
 const byteOrderMark = '\uFEFF';
@@ -63,7 +74,7 @@ export function checkSpelling(
     // A leading underscore or other sign is a way to switch a variable off. `\s` includes the byte order mark.
     if (!/^\s*loglog/i.test(name)) continue;
     const [spelling, text = ''] = [lettersOf(name).slice('loglog'.length), variables[name]];
-    if (text.trim() === '') continue;
+    if (text.trim() === '' || kubernetesVariable.test(name)) continue;
     if (settingNames.some((setting) => variableName(setting) === name)) continue;
     const meant = settings.filter((setting) => resembles(spelling, setting));
     const isPassedOn = !name.startsWith(byteOrderMark) && meant.some((each) => isSet(each, text));
@@ -80,8 +91,7 @@ function lettersOf(name: string): string {
 function resembles(spelling: string, setting: string): boolean {
   // LOGLOG_STREAM is the natural name for the stream of an application.
   if (spelling === 'stream') return false;
-  // The option of `open` has this name.
-  if (spelling === 'directory') return setting === 'data';
+  if (synonyms[setting]?.test(spelling)) return true;
   const name = lettersOf(setting);
   const rest = spelling.startsWith(name) ? spelling.slice(name.length) : undefined;
   if (rest === undefined) return isTypo(spelling, name);

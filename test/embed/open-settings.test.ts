@@ -118,6 +118,9 @@ t.test('open and serve refuse a variable that resembles a setting', async (t) =>
     new Configuration(new Command(), nodeOptions, processOptions).complete([], variables);
   for (const [name, meant] of Object.entries({
     LOGLOG_PEER: 'PEERS',
+    LOGLOG_NODES: 'PEERS',
+    LOGLOG_S3_BUCKET: 'ARCHIVE',
+    LOGLOG_CLUSTER_SECRET: 'SECRET',
     LOGLOG_ACCESS_FILE: 'ACCESS',
     LOGLOG_ACESS: 'ACCESS',
     LOGLOG_ARCHIVE_URL: 'ARCHIVE',
@@ -156,8 +159,8 @@ t.test(
         ].map((suffix) => `LOGLOG${service}_${suffix}`),
     );
     const own =
-      `URL HOST DIR NAME LOG LEVEL VERSION ENABLED DEBUG STREAM STREAMS_URL HTTP_URL HTTPS DATE PID UID IP DONE
-    PREFIX CLUSTER2 CLUSTER_ID CLUSTER_SIZE TOKEN_TTL SECRET_OLD DATA_SIZE ARCHIVE_BUCKET S3_A_URL`
+      `REGION NAME LOG LEVEL VERSION ENABLED DEBUG STREAM STREAMS_URL HTTP_URL HTTPS DATE PID UID IP DONE
+    PREFIX CLUSTER2 CLUSTER_ID CLUSTER_SIZE TOKEN_TTL SECRET_OLD DATA_SIZE S3_A_URL`
         .split(/\s+/)
         .map((name) => `LOGLOG_${name}`);
     const variables = Object.fromEntries(
@@ -174,3 +177,12 @@ t.test(
     t.ok('node' in backendOf({ directory: '/v/log', access: '/a' }, passedOn));
   },
 );
+
+t.test('the address of a cluster under another name starts no private node', async (t) => {
+  const refusal = { code: 'CONFIG_INVALID', message: /did you mean .*LOGLOG_CLUSTER\?/ };
+  for (const name of 'URL URI HOST HOSTS ADDRESS ENDPOINT SERVER_URL BROKERS DSN'.split(' ')) {
+    const variables = { [`LOGLOG_${name}`]: 'db1:7600' };
+    t.throws(() => settingsOf({ directory: 'a' }, variables, '/'), refusal, name);
+    t.ok('cluster' in backendOf({ cluster: 'db1:7600' }, variables), 'unless it is passed on');
+  }
+});
