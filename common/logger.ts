@@ -32,14 +32,12 @@ export type MessageKind =
   | 'unreadableArchive';
 
 /** The property is not enumerable, so that no logger prints it. Code that copies fields must pass the kind on. */
-const messageKind: unique symbol = Symbol.for('@loglog/loglog message kind');
-
 export function withKind(kind: MessageKind | undefined, fields: object): object {
   return kind === undefined
     ? fields
-    : Object.defineProperty({ ...fields }, messageKind, { value: kind });
+    : Object.defineProperty({ ...fields }, 'messageKind', { value: kind });
 }
 
 export function kindOf(fields: object): MessageKind | undefined {
-  return (fields as { readonly [messageKind]?: MessageKind })[messageKind];
+  return (fields as { readonly messageKind?: MessageKind }).messageKind;
 }

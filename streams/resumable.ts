@@ -1,9 +1,9 @@
 /** `@loglog/loglog/resumable`: the context of the package `resumable-stream`, on streams instead of Redis. */
+import { internal } from '../client/internal.js';
 import type { OptionTypes } from '../common/option-types.js';
 import { checkOptions, optionTypes, shown } from '../common/option-types.js';
 import { asLogLogError, LogLogError } from '../proto/errors.js';
-import type { PipeStartOption, StreamPipeOptions } from './api/call-arguments.js';
-import { createTypes, endsOnSignal, invalid, startsAt } from './api/call-arguments.js';
+import { createTypes, invalid } from './api/call-arguments.js';
 import type { Streams } from './streams.js';
 
 /** Options of `createResumableStreamContext`. */
@@ -58,7 +58,8 @@ export interface ResumableStreamContext {
 const resumableTypes: OptionTypes<ResumableOptions> = {
   streams: {
     what: 'the streams of open() or Streams.open()',
-    accepts: (value) => typeof (Object(value) as Partial<Streams>).pipe === 'function',
+    accepts: (value) =>
+      typeof (Object(value) as Partial<Streams>)[internal]?.pipeFrom === 'function',
   },
   waitUntil: {
     what: 'a function or null',
@@ -125,8 +126,7 @@ export function createResumableStreamContext(options: ResumableOptions): Resumab
     // It continues when the reader leaves. The reader sees only stored text, so it can resume anywhere.
     // The offset stops it if another request has replaced the reply since its creation.
     const from = creation.nextOffset;
-    const pipeOptions: StreamPipeOptions & PipeStartOption = { leaseMs, [startsAt]: from };
-    const writing = streams.pipe(path, itemsOf(makeStream), pipeOptions);
+    const writing = streams[internal].pipeFrom(from, path, itemsOf(makeStream), { leaseMs });
     const settled = writing.catch(() => {});
     waitUntil?.(settled);
     return follow(streams, path, from, 0, writing);
@@ -189,8 +189,8 @@ function follow(
   writing?: Promise<unknown>,
 ): ReadableStream<string> {
   const cancelled = new AbortController();
-  const options = { from, follow: true, signal: cancelled.signal, [endsOnSignal]: true };
-  const chunks = streams.read(path, options);
+  const options = { from, follow: true, signal: cancelled.signal };
+  const chunks = streams[internal].readUntilSignal(path, options);
   let left = skip;
   const pull = async (controller: ReadableStreamDefaultController<string>): Promise<void> => {
     for (;;) {

@@ -83,16 +83,6 @@ export interface StreamPipeOptions extends StreamWriteOptions {
   readonly leaseMs?: number | undefined;
 }
 
-/** The key of an option of `pipe`: like `expect`, but checked only once, so that the appends can be retried. */
-export const startsAt: unique symbol = Symbol.for('@loglog/loglog pipe start');
-
-/** The key of an option of `read`: the follower feeds a response, whose client can resume on another process. */
-export const endsOnSignal: unique symbol = Symbol.for('@loglog/loglog read ends on signal');
-
-export interface PipeStartOption {
-  readonly [startsAt]?: string;
-}
-
 /** Options of `streams.append`. */
 export interface StreamAppendOptions extends StreamWriteOptions {
   /** Deduplicates retries. Sequences count from 0 in each epoch, and a higher epoch fences lower ones. */

@@ -1,8 +1,7 @@
 /** Presents a standard `Request` to the Node.js handler. */
 import type { IncomingMessage } from 'node:http';
 import { Socket } from 'node:net';
-
-const fetchRequest: unique symbol = Symbol.for('@loglog/loglog fetch request');
+import { internal } from '../../client/internal.js';
 
 export type FetchRequestClass = new (original: Request) => IncomingMessage;
 
@@ -13,13 +12,14 @@ export type FetchRequestClass = new (original: Request) => IncomingMessage;
 export async function loadFetchRequest(): Promise<FetchRequestClass> {
   const http = await import('node:http');
   return class FetchRequest extends http.IncomingMessage {
-    readonly [fetchRequest]: Request;
+    /** Not an ordinary field, because `authorize` receives this object, and middleware can add any field to a real request. */
+    readonly [internal]: Request;
     #reader: ReadableStreamDefaultReader<Uint8Array> | undefined;
 
     constructor(original: Request) {
       const { protocol, host, pathname, search } = new URL(original.url);
       super(Object.assign(new Socket(), protocol === 'https:' && { encrypted: true }));
-      this[fetchRequest] = original;
+      this[internal] = original;
       this.method = original.method;
       this.url = pathname + search;
       this.headers = { host, ...Object.fromEntries(original.headers) };
@@ -32,7 +32,7 @@ export async function loadFetchRequest(): Promise<FetchRequestClass> {
     }
 
     async #readChunk(): Promise<void> {
-      this.#reader ??= this[fetchRequest].body?.getReader();
+      this.#reader ??= this[internal].body?.getReader();
       const chunk = await this.#reader?.read();
       this.complete = chunk?.done ?? true;
       this.push(this.complete ? null : chunk?.value);
@@ -42,5 +42,5 @@ export async function loadFetchRequest(): Promise<FetchRequestClass> {
 
 /** The standard `Request` that this one presents, if any. */
 export function fetchRequestOf(request: IncomingMessage): Request | undefined {
-  return (request as { readonly [fetchRequest]?: Request })[fetchRequest];
+  return (request as { readonly [internal]?: Request })[internal];
 }

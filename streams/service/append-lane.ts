@@ -8,11 +8,9 @@
  */
 import { LogLogError, withOutcome } from '../../proto/errors.js';
 
-/** The key of a request's `Place`. JSON omits it. */
-export const inLane = Symbol.for('loglog.inLane');
-
+/** An append on its way to the forwarder, which does not send this field. */
 export interface InLane {
-  readonly [inLane]?: Place | undefined;
+  readonly place?: Place | undefined;
 }
 
 /** One append, from its call until it has settled. */

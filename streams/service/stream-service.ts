@@ -14,7 +14,6 @@ import { hostsOf } from '../../host/router.js';
 import type { MachineLog } from '../../machine/machine.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { Place } from './append-lane.js';
-import { inLane } from './append-lane.js';
 import { Forwarder } from '../routing/forwarder.js';
 import type { ShardSettings } from '../shards/hosted-shards.js';
 import { HostedShards } from '../shards/hosted-shards.js';
@@ -199,7 +198,7 @@ export class StreamService {
 
   append(command: AppendCommand, bytes: Buffer, place?: Place): Promise<Written> {
     const { path, trimBefore } = command;
-    const request = { path, command, bytes, [inLane]: place };
+    const request = { path, command, bytes, place };
     // `drain` waits for the turn of a direct call, so this one need not be counted as a write in progress.
     if (place !== undefined && !isTicksPath(path)) return this.router.perform('append', request);
     if (trimBefore === undefined) return this.perform('append', request);
