@@ -1,77 +1,128 @@
-/**
- * Adds the built-in machines to a host, for `open`, `loglog serve` and `loglog dev`. Each starts at its first use, and is
- * closed with the host.
- */
+/** The built-in machines of a node, on one host. Each starts at its first use. */
 import { join } from 'node:path';
-import { timeoutMsMax } from '../common/call-scope.js';
+import type { Client } from '../client/client.js';
+import { internal } from '../client/internal.js';
+import { Scope, timeoutMsMax } from '../common/call-scope.js';
+import type { Logger } from '../common/logger.js';
 import { Host } from '../host/host.js';
 import { isDiskFull } from '../machine/failures.js';
-import { opening } from '../machine/machine-options.js';
 import { activities } from '../proto/activities.js';
-import type { ErrorCode, LogLogError } from '../proto/errors.js';
+import type { ErrorCode } from '../proto/errors.js';
+import { assert, LogLogError } from '../proto/errors.js';
+import type { RelayHost } from '../proto/relay.js';
 import { RecordHost } from '../records/service/record-host.js';
-import { onHost } from '../streams/open-streams.js';
-import { atFirstUse, startPolicy } from '../streams/service/root-replica.js';
-import type { StreamsOptions } from '../streams/streams-options.js';
+import type { GivenOptions } from '../streams/open-streams.js';
 import { Streams } from '../streams/streams.js';
 import { savedLeadIn } from './clock-lead.js';
+import type { ServedNode } from './directory/local-services.js';
 
-export { atFirstUse, Host };
+export { Host };
 
 /** Neither a quorum nor disk space ends these. */
 const storeFailures: ReadonlySet<ErrorCode> = new Set(['DISK_FAILED', 'DATA_CORRUPT', 'INTERNAL']);
 
+/** A node in this thread, real or simulated. */
+export interface HostedNode extends ServedNode {
+  readonly relays: RelayHost;
+  /** Resolves with the reason if the node stops because of a failure, such as a disk error. */
+  readonly failed: Promise<LogLogError>;
+  client(this: void): Client;
+}
+
 export interface MachineSettings {
   /** The data directory. Undefined keeps the stores in memory. */
   readonly directory: string | undefined;
-  /** Absent for a node that serves no streams. */
-  readonly streams?: Omit<StreamsOptions, 'directory' | 'logger'>;
+  readonly logger: Logger | undefined;
+  /** Absent for a node that serves only keys, locks and jobs. */
+  readonly streams?: Pick<GivenOptions, 'hotBytes' | 'acceptLineage' | 'longPollMs'>;
   /** Set by `open`, whose caller must learn of a failed store. `serve` keeps its log available, and waits for a repair. */
   readonly reportsFailedStore?: boolean;
   /** Called when the start has to wait for disk space. */
   readonly onFullDisk?: () => void;
-  /** See `ReplicaOptions`. */
-  readonly privateSinceMs?: number | undefined;
-  /** The signal of a scope. It ends the wait. */
-  readonly signal?: AbortSignal;
+  /** The monotonic time at which `open` began to start the node, unless it is a takeover. See `ReplicaOptions.privateSinceMs`. */
+  readonly firstOwnerSinceMs?: number | undefined;
+}
+
+export class Machines implements AsyncDisposable {
+  readonly host: Host;
+  readonly #node: HostedNode;
+  readonly #opening: Scope;
+  readonly #streams: Promise<Streams> | undefined;
+  #clients: Client[] = [];
+
+  /** Begins to open the machines. The caller closes them, also after a failure. */
+  constructor(node: HostedNode, settings: MachineSettings) {
+    const { facts, relays, failed } = node;
+    const client = (): Client => this.#openClient();
+    const log = { id: facts.id, logger: settings.logger, failed, client, [internal]: relays };
+    this.#node = node;
+    this.host = new Host(log);
+    this.#opening = new Scope(this.host.client.environment.clock, 'opening the machines', {});
+    if (settings.streams === undefined) this.#addRecords(settings);
+    else {
+      this.#streams = openStreams(this.host, settings, this.#opening.signal).then((streams) => {
+        this.#addRecords(settings);
+        return streams;
+      });
+      // The caller may ask for the streams only after they have failed.
+      this.#streams.catch(() => undefined);
+    }
+  }
+
+  /** Resolves when all machines serve calls; see `openStreams`. Without streams, they do so at once. */
+  streams(): Promise<Streams> {
+    assert(this.#streams !== undefined, 'the node serves streams');
+    return this.#streams;
+  }
+
+  /** Ends the opening if it is in progress, and closes the stores. */
+  async close(): Promise<void> {
+    // The calls of a closing machine would otherwise retry until their timeouts, while the directory stays locked.
+    void this.#node.failed.then(() =>
+      Promise.allSettled(this.#clients.map((client) => client.close({ timeoutMs: 0 }))),
+    );
+    this.#opening.abort(new LogLogError('SHUTTING_DOWN', 'the node has stopped'));
+    await this.#streams?.catch(() => undefined);
+    await this.host.close();
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  #addRecords({ directory, firstOwnerSinceMs }: MachineSettings): void {
+    const { address, peerAddress } = this.#node.facts;
+    const isPrivate = peerAddress === undefined && address.startsWith('local:');
+    const privateSinceMs = isPrivate ? firstOwnerSinceMs : undefined;
+    const store = directory === undefined ? {} : { directory: join(directory, 'jobs') };
+    const savedLead =
+      directory === undefined || privateSinceMs === undefined ? undefined : savedLeadIn(directory);
+    new RecordHost(this.host, { ...store, privateSinceMs, savedLead });
+  }
+
+  #openClient(): Client {
+    const client = this.#node.client();
+    this.#clients = [...this.#clients.filter((each) => !each[internal].isClosed()), client];
+    return client;
+  }
 }
 
 /**
- * With streams, it waits for a quorum and for a new node to receive the log, and if they are in use, for their store. A
- * host on a client gets only streams. The caller closes the host, also after a failure.
+ * Waits for a quorum and for a new node to receive the log, and if the streams are in use, for their store. They are closed
+ * with the host, which in `loglog dev` is on a client. `signal` must be that of a scope.
  */
-export function openMachines(
+export function openStreams(
   host: Host,
-  settings: MachineSettings & { readonly streams: object },
-): Promise<Streams>;
-export function openMachines(host: Host, settings: MachineSettings): Promise<Streams | undefined>;
-export async function openMachines(
-  host: Host,
-  settings: MachineSettings,
-): Promise<Streams | undefined> {
-  const { directory, privateSinceMs } = settings;
-  const streams = settings.streams && (await openStreams(host, settings));
-  const store = directory === undefined ? {} : { directory: join(directory, 'jobs') };
-  const savedLead =
-    directory === undefined || privateSinceMs === undefined ? undefined : savedLeadIn(directory);
-  if (host.node !== undefined) new RecordHost(host, { ...store, privateSinceMs, savedLead });
-  return streams;
-}
-
-function openStreams(
-  host: Host,
-  { directory, streams, reportsFailedStore, onFullDisk, signal }: MachineSettings,
+  { directory, streams, reportsFailedStore, onFullDisk }: Omit<MachineSettings, 'logger'>,
+  signal?: AbortSignal,
 ): Promise<Streams> {
   const isFatal = (error: LogLogError): boolean =>
     !isDiskFull(error) &&
     (error.retry === 'no' || (reportsFailedStore === true && storeFailures.has(error.code)));
-  const options = {
-    ...streams,
-    directory: directory === undefined ? null : join(directory, 'streams'),
-    [onHost]: host,
-    [atFirstUse]: true,
-    [opening]: { signal, timeoutMs: timeoutMsMax },
-    [startPolicy]: { isFatal, onFullDisk },
-  };
-  return host.during(activities.replaying, () => Streams.open(host.log, options));
+  const store = directory === undefined ? null : join(directory, 'streams');
+  const opening = { signal, timeoutMs: timeoutMsMax };
+  const parts = { host, opening, atFirstUse: true, startPolicy: { isFatal, onFullDisk } };
+  return host.during(activities.replaying, () =>
+    Streams[internal](host.log, { ...streams, directory: store }, parts),
+  );
 }

@@ -78,7 +78,8 @@ export async function startInstance(
         : (node as Node).client();
     cleanup.add(() => client.close({ timeoutMs: drainMs }));
     fallback.started();
-    const streams = await Streams.open(client, { ...settings.streams, replica: false, logger });
+    const forwarding = { ...settings.streams, replica: false, logger };
+    const streams = await Streams[internal](client, forwarding);
     cleanup.add(() => streams.close());
     cleanup.add(() => streams[internal].drain(drainMs));
     const records = openRecords(client, logger, thisProcess());

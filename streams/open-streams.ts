@@ -1,28 +1,25 @@
 /** Chooses the store of `Streams.open`, and assembles the service behind it. */
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { streamsDirectory } from '../client/internal.js';
 import { ignoreFileName } from '../common/ignore-file.js';
 import { createStoreDirectory } from '../common/private-directory.js';
 import { guardedPath } from '../common/directory-guard.js';
 import { checkOptions } from '../common/option-types.js';
 import { systemCodeOf } from '../common/system-codes.js';
 import type { Host } from '../host/host.js';
+import { internalsOf } from '../host/host.js';
 import { isDiskFull } from '../machine/failures.js';
 import { loadLevel } from '../machine/level/level-addon.js';
 import { LevelDisk } from '../machine/level/level-disk.js';
-import { opening } from '../machine/machine-options.js';
 import type { MachineLog } from '../machine/machine.js';
 import { asLogLogError } from '../proto/errors.js';
 import { throwCallError } from './api/call-errors.js';
 import type { HttpContext } from './http/http-context.js';
 import { HttpMemory } from './http/http-memory.js';
 import { checkedReducers } from './service/reducer.js';
-import type { RootOptions } from './service/root-replica.js';
-import { atFirstUse, startPolicy } from './service/root-replica.js';
+import type { RootStart } from './service/root-replica.js';
 import { StreamService } from './service/stream-service.js';
 import type { ThreadLimits } from './service/thread-limits.js';
-import { threadLimits } from './service/thread-limits.js';
 import type { ShardDisks } from './shards/hosted-shards.js';
 import { shardStoresIn } from './shards/shard-stores.js';
 import type { StreamsOptions } from './streams-options.js';
@@ -44,68 +41,70 @@ const hotBytesDefault = 128 * 2 ** 20;
 /** JavaScript clients decode a response into one string, which V8 limits to 512 MiB. */
 const catchUpBytesMaxDefault = 256 * 2 ** 20;
 
-/** The option of `Streams.open` that carries `ServiceSettings.host`. */
-export const onHost: unique symbol = Symbol.for('@loglog/loglog on host');
+/** The public options, of which any may be undefined. */
+export type GivenOptions = {
+  readonly [Name in keyof StreamsOptions]?: StreamsOptions[Name] | undefined;
+};
 
-/** What `open` and `loglog serve` add to the public options. */
-type InternalOptions = StreamsOptions &
-  Pick<RootOptions, typeof opening | typeof startPolicy | typeof atFirstUse> & {
-    readonly [onHost]?: Host;
-    readonly [threadLimits]?: ThreadLimits;
-  };
-
-export function openStreams(log: MachineLog, options: StreamsOptions): Promise<HttpContext> {
-  checkOptions('Streams.open', options, streamsOptionTypes);
-  const directory = streamsDirectory in log ? log[streamsDirectory] : undefined;
-  return options.directory === undefined && typeof directory === 'string'
-    ? openByDefault(log, options, directory)
-    : openWith(log, options);
+/** What this package can pass to the streams in addition to the public options. */
+export interface StreamsParts extends RootStart {
+  /** See `ServiceSettings`. */
+  readonly host?: Host;
+  readonly threadLimits?: ThreadLimits;
 }
 
-async function openByDefault(
+export async function openStreams(
   log: MachineLog,
-  options: StreamsOptions,
-  directory: string,
+  options: GivenOptions,
+  parts: StreamsParts,
 ): Promise<HttpContext> {
+  checkOptions('Streams.open', options, streamsOptionTypes);
+  const directory =
+    options.directory === undefined ? internalsOf(log)?.streamsDirectory : undefined;
+  if (directory === undefined) return openWith(log, options, parts);
   try {
-    return await openWith(log, { [opening]: { timeoutMs: firstOpenMsMax }, ...options, directory });
+    const opening = { timeoutMs: firstOpenMsMax };
+    return await openWith(log, { ...options, directory }, { opening, ...parts });
   } catch (error) {
     // Programs that never asked for a directory keep working. The log has all of the data.
     const { code, message: reason } = asLogLogError(error);
     if (!unusableStore.has(code) && !isDiskFull(error)) throw error;
-    const context = await openWith(log, options);
+    const context = await openWith(log, options, parts);
     context.logger?.warn({ code, reason }, 'cannot keep streams on disk; keeping them in memory');
     return context;
   }
 }
 
-async function openWith(log: MachineLog, options: InternalOptions): Promise<HttpContext> {
-  const { authorize, longPollMs = longPollMsDefault, [threadLimits]: shared } = options;
+async function openWith(
+  log: MachineLog,
+  options: GivenOptions,
+  { host, threadLimits, opening, startPolicy, atFirstUse = false }: StreamsParts,
+): Promise<HttpContext> {
+  const { authorize, longPollMs = longPollMsDefault } = options;
   const { catchUpBytesMax = catchUpBytesMaxDefault, hotBytes = hotBytesDefault } = options;
   const directory = options.directory ?? undefined;
   // A missing addon must fail the start, and a deployment may replace the packages before the first use.
-  if (options[atFirstUse] === true && directory !== undefined) await loadLevel();
+  if (atFirstUse && directory !== undefined) await loadLevel();
   const root = {
     acceptLineage: options.acceptLineage,
-    [opening]: options[opening] ?? {},
-    [startPolicy]: options[startPolicy],
+    opening,
+    startPolicy,
     // A store may hold streams that the log has lost, which opening it reports.
-    [atFirstUse]:
-      options[atFirstUse] === true && (directory === undefined || (await createEmpty(directory))),
+    atFirstUse: atFirstUse && (directory === undefined || (await createEmpty(directory))),
     ...(directory !== undefined && { directory }),
   };
   const service = await StreamService.open(log, {
     hotBytes,
-    host: options[onHost],
+    host,
     logger: options.logger,
     root: options.replica === false ? undefined : root,
     disks: directory === undefined ? undefined : shardDisks(directory),
     reducers: checkedReducers(options.reducers ?? {}),
-    readers: shared?.readers,
+    readers: threadLimits?.readers,
   }).catch(throwCallError);
   return {
     service,
-    memory: new HttpMemory(service.clock, shared),
+    memory: new HttpMemory(service.clock, threadLimits),
     longPollMs,
     catchUpBytesMax,
     authorize,

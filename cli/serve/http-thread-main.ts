@@ -48,7 +48,7 @@ async function serveHttp(task: HttpTask, link: ThreadLink): Promise<void> {
   const streams = await openGateway(channel, await node.promise, limits, {
     logger,
     authorize: security.authorize,
-    ...(longPollMs !== undefined && { longPollMs }),
+    longPollMs,
   });
   opened.resolve(streams.handler(security.handlerOptions));
   done();

@@ -16,7 +16,6 @@ import type { Logger } from '../../common/logger.js';
 import { splitAddress } from '../../common/parse/address.js';
 import { systemRandom } from '../../common/system.js';
 import type { NodeFacts } from '../../embed/link/link.js';
-import { factsOf } from '../../embed/link/link.js';
 import type { ThreadLimits } from '../../embed/thread/gateway-link.js';
 import { createThreadLimits, gatewayServices } from '../../embed/thread/gateway-link.js';
 import { maxYoungGenerationSizeMb, WorkerThread } from '../../embed/thread/worker-thread.js';
@@ -98,7 +97,7 @@ export class HttpThreads {
   }
 
   async open(facts: NodeFacts, streams: Streams): Promise<void> {
-    const services = gatewayServices(factsOf(facts), streams, this.#logger);
+    const services = gatewayServices(facts, streams, this.#logger);
     for (const thread of this.#threads) {
       thread.calls = services.serve(thread.link);
       thread.link.send({ call: 0, type: 'ready', node: services.node });

@@ -1,7 +1,6 @@
-/** The built-in machines of `loglog serve`, from the start of the node to its shutdown. */
-import { consoleHost } from '../../client/internal.js';
-import { Host, openMachines } from '../../embed/machines.js';
-import type { Logger, Node, Streams } from '../../index.js';
+/** Serves the streams of `loglog serve` over HTTP, and closes its built-in machines. */
+import type { NodeWithMachines } from '../../embed/start-node.js';
+import type { Logger, Streams } from '../../index.js';
 import type { LogLogError } from '../../proto/errors.js';
 import { asLogLogError } from '../../proto/errors.js';
 import type { StartOptions } from '../../server/index.js';
@@ -9,7 +8,7 @@ import { openStreamsSecurity } from '../../server/index.js';
 import { HttpThreads } from './http-threads.js';
 import type { ProcessOptions } from './serve-options.js';
 import type { ServedStreams } from './serve-streams.js';
-import { listenAddress, openStreams, serveStreams, urlOf } from './serve-streams.js';
+import { listenAddress, serveStreams, urlOf } from './serve-streams.js';
 import { announce } from './service-output.js';
 
 export interface NodeStreams {
@@ -41,18 +40,16 @@ export async function listenOnThreads(
 }
 
 export function startStreams(
-  node: Node,
+  node: NodeWithMachines,
   options: StartOptions,
   flags: ProcessOptions,
   logger: Logger,
   listening: ListeningThreads | undefined,
 ): NodeStreams {
-  const { streamsOrigins: origins, longPoll, data } = flags;
-  const store = { directory: data, hotBytes: flags.streamsHotBytes, logger };
-  const host = new Host(node, logger);
+  const { facts, machines } = node;
   let served: ServedStreams | undefined;
   let denials = 0;
-  node[consoleHost]?.access.includeStreamDenials(() => listening?.threads.denials ?? denials);
+  node.monitoring.access.includeStreamDenials(() => listening?.threads.denials ?? denials);
   const failed = new Promise<LogLogError>((resolve) => {
     const fail = async (error: unknown): Promise<void> => {
       await node.stop();
@@ -60,22 +57,21 @@ export function startStreams(
     };
     const open = async (address: string): Promise<ServedStreams> => {
       if (listening === undefined) {
-        const security = await openStreamsSecurity(address, options, logger, origins, {
+        const security = await openStreamsSecurity(address, options, logger, flags.streamsOrigins, {
           onDenied: () => (denials += 1),
         });
-        return serveStreams(host, address, security, { ...store, longPoll });
+        return serveStreams(machines.streams(), address, security, logger);
       }
-      const streams = await openStreams(host, store);
-      await listening.threads.open(node, streams);
+      const streams = await machines.streams();
+      await listening.threads.open(facts, streams);
       return { streams, url: listening.url };
     };
     void listening?.threads.failed.then(fail);
-    if (flags.streams === undefined)
-      return void openMachines(host, { directory: data }).catch(fail);
+    if (flags.streams === undefined) return;
     open(flags.streams)
       .then((started) => {
         served = started;
-        announce(`${node.id} serves streams below ${started.url}`);
+        announce(`${facts.id} serves streams below ${started.url}`);
       })
       .catch(fail);
   });
@@ -83,7 +79,7 @@ export function startStreams(
     // Streams that are still waiting for a quorum end with the process.
     if (flags.streams !== undefined && served === undefined) return;
     await listening?.threads.close();
-    await host.close();
+    await machines.close();
   };
   return { failed, opened: () => served?.streams, close };
 }

@@ -3,14 +3,13 @@ import { Option } from 'commander';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { createServer, request as sendRequest } from 'node:http';
 import { pipeline } from 'node:stream';
-import { consoleHost } from '../../client/internal.js';
 import { listen } from '../../common/listen.js';
 import { quiet } from '../../common/logger.js';
 import type { Sources } from '../../console/backend/cluster-overview.js';
 import type { ConsoleOptions } from '../../console/backend/web-console.js';
-import type { Node } from '../../index.js';
+import type { StartedNode } from '../../embed/start-node.js';
 import type { StartOptions } from '../../server/index.js';
-import { assert, LogLogError } from '../../proto/errors.js';
+import { LogLogError } from '../../proto/errors.js';
 import type { ConsoleHandler } from '../../server/index.js';
 import { consolePath, isConsoleRequest, openSecurity, routeUpgrades } from '../../server/index.js';
 import { parseOrigins } from '../shared/command-options.js';
@@ -51,28 +50,27 @@ export async function openConsole(options: ConsoleOptions): Promise<ConsoleHandl
 
 /** Serves the console until the node stops, and returns its URL. */
 export async function serveNodeConsole(
-  node: Node,
+  node: StartedNode,
   options: StartOptions,
   { consoleOrigins: origins = [] }: ConsoleFlags,
   streams: Sources['streams'],
 ): Promise<string> {
-  const host = node[consoleHost];
-  assert(host !== undefined, 'the node runs in this thread');
+  const { facts, monitoring } = node;
   const { clusterName, retainBytes, retainAgeMs, retainFreeBytes, archiveRetainAgeMs } = options;
   const handler = await openConsole({
     clusterName,
-    target: targetFlags({ cluster: [node.address] }),
+    target: targetFlags({ cluster: [facts.address] }),
     streams,
     origins,
-    access: host.access,
+    access: monitoring.access,
     client: node.client(),
     retention: { retainBytes, retainAgeMs, retainFreeBytes, archiveRetainAgeMs },
     addresses: [options.http, options.listen, options.advertise].filter(
       (each) => each !== undefined,
     ),
   });
-  host.observer.mount(handler);
-  return `${(options.tls ?? options.secret) === undefined ? 'http' : 'https'}://${node.httpAddress}${consolePath}`;
+  monitoring.observer.mount(handler);
+  return `${(options.tls ?? options.secret) === undefined ? 'http' : 'https'}://${facts.httpAddress}${consolePath}`;
 }
 
 /** Either the port of `--http`, whose other requests are forwarded to n1, or a port to use if it is free. */

@@ -1,12 +1,11 @@
 /** `--streams`: named streams over HTTP, for `loglog dev` and `loglog serve`. */
 import { Option } from 'commander';
+import { internal } from '../../client/internal.js';
 import type { ListenAddress } from '../../common/listen.js';
 import { listen } from '../../common/listen.js';
 import type { Logger } from '../../common/logger.js';
 import { invalidAddress, splitAddress } from '../../common/parse/address.js';
-import type { Host } from '../../embed/machines.js';
-import { openMachines } from '../../embed/machines.js';
-import type { Streams, StreamsOptions } from '../../index.js';
+import type { Streams } from '../../index.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { StreamsSecurity } from '../../server/index.js';
 import { parseBytes, parseCount, parseDuration, parseOrigins } from '../shared/command-options.js';
@@ -77,37 +76,19 @@ export interface ServedStreams {
   readonly url: string;
 }
 
-interface StoreOptions {
-  /** The data directory. */
-  readonly directory: string;
-  readonly hotBytes: number | undefined;
-  readonly logger: Logger;
-}
-
-/** A node that serves streams also serves keys, locks and jobs. The caller closes the host. */
-export function openStreams(
-  host: Host,
-  { directory, hotBytes }: StoreOptions,
-  http: StreamsOptions = {},
-): Promise<Streams> {
-  const streams = { ...http, ...(hotBytes !== undefined && { hotBytes }) };
-  return openMachines(host, { directory, streams });
-}
-
+/** Listens at once. Requests wait until the streams are open. */
 export async function serveStreams(
-  host: Host,
+  opening: Promise<Streams>,
   address: string,
   security: StreamsSecurity,
-  { longPoll, ...options }: StoreOptions & { readonly longPoll: number | undefined },
+  logger: Logger,
 ): Promise<ServedStreams> {
   const at = listenAddress(address);
-  const opening = openStreams(host, options, {
-    authorize: security.authorize,
-    ...(longPoll !== undefined && { longPollMs: longPoll }),
-  });
-  const handling = opening.then((streams) => streams.handler(security.handlerOptions));
+  const handling = opening.then((streams) =>
+    streams[internal].withRule(security.authorize).handler(security.handlerOptions),
+  );
   const server = security.createServer(deferredHandler(handling));
-  const listening = listen(server, at, options.logger);
+  const listening = listen(server, at, logger);
   const [streams, bound] = await Promise.all([opening, listening, handling]);
   return { streams, url: urlOf(bound, 'setSecureContext' in server) };
 }

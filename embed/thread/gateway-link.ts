@@ -5,9 +5,8 @@
 import { internal } from '../../client/internal.js';
 import type { PortChannel } from '../../client/transport/port-channel.js';
 import type { Logger } from '../../common/logger.js';
+import type { GivenOptions } from '../../streams/open-streams.js';
 import type { ThreadLimits } from '../../streams/service/thread-limits.js';
-import { threadLimits } from '../../streams/service/thread-limits.js';
-import type { StreamsOptions } from '../../streams/streams-options.js';
 import { Streams } from '../../streams/streams.js';
 import { clientOf } from '../directory/connect.js';
 import { LocalServices } from '../directory/local-services.js';
@@ -28,8 +27,8 @@ export function gatewayServices(facts: NodeFacts, streams: Streams, logger: Logg
 export function openGateway(
   channel: PortChannel,
   node: NodeFacts,
-  limits: ThreadLimits,
-  options: StreamsOptions,
+  threadLimits: ThreadLimits,
+  options: GivenOptions,
 ): Promise<Streams> {
   const client = clientOf({
     id: node.id,
@@ -44,6 +43,5 @@ export function openGateway(
     }),
     onTakeover: () => undefined,
   });
-  const forwarding = { ...options, replica: false, [threadLimits]: limits };
-  return Streams.open(client, forwarding);
+  return Streams[internal](client, { ...options, replica: false }, { threadLimits });
 }

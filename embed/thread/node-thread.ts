@@ -4,7 +4,6 @@ import { remoteService } from '../../client/transport/remote-service.js';
 import { deferred } from '../../common/call-scope.js';
 import { quiet } from '../../common/logger.js';
 import { LogLogError } from '../../proto/errors.js';
-import type { NodeApi } from '../../proto/methods.js';
 import type { FromNode, ToNode } from '../../proto/port.js';
 import type { RelayHandler, RelayHost } from '../../proto/relay.js';
 import type { PortRoutes } from '../../server/api/port-server.js';
@@ -14,16 +13,11 @@ import { isolated, isolatedLogger } from '../../server/node/application-callback
 import { resolveOptions } from '../../server/settings/options.js';
 import type { NodeFacts, ThreadLink, ThreadMessage } from '../link/link.js';
 import { errorIn } from '../link/link.js';
+import type { StartedNode } from '../start-node.js';
 import { WorkerThread } from './worker-thread.js';
 
-export interface NodeThread extends NodeFacts {
-  readonly service: NodeApi;
-  readonly relays: RelayHost;
-  /** Resolves with the reason if the node stops because of a failure, such as a disk error. */
-  readonly failed: Promise<LogLogError>;
-  /** Hands leadership over, syncs and closes. Safe to call again. */
-  stop(): Promise<void>;
-}
+/** What the application's thread can use of a node in another thread. */
+export type NodeThread = Pick<StartedNode, 'facts' | 'service' | 'relays' | 'failed' | 'stop'>;
 
 /** Leaves nothing open if it fails. */
 export async function startNodeThread(
@@ -58,7 +52,7 @@ export async function startNodeThread(
     return problem;
   });
   return {
-    ...(await ready.promise),
+    facts: await ready.promise,
     service: remoteService(channel),
     relays,
     failed: failed.promise,

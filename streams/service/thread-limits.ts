@@ -1,8 +1,5 @@
 /** The counters with which the threads that serve HTTP for one node share its limits. */
 
-/** The key of a `ThreadLimits` in the options of `Streams.open`. It is not public API. */
-export const threadLimits: unique symbol = Symbol.for('@loglog/loglog thread limits');
-
 export interface ThreadLimits {
   /** The index of this thread in the arrays that have an element for each. A thread writes only its own. */
   readonly thread: number;

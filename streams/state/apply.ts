@@ -1,7 +1,6 @@
 /** What every replica does with a command. A function of the store and the command: no clock, no randomness, no waiting. */
 import type { KeyValues } from '../../machine/store/key-values.js';
-import type { Command, CommandTerm } from '../../machine/machine-options.js';
-import { commandTerm } from '../../machine/machine-options.js';
+import type { BuiltInCommand, Command } from '../../machine/machine-options.js';
 import { appendsIn } from './append-batch.js';
 import { applyBinding, applyCheckpoint } from './checkpoints.js';
 import { applyConsumer } from './consumers.js';
@@ -70,7 +69,7 @@ const notUpgraded: Applied = {
 
 const done: Reply = { code: 'DONE' };
 
-type Given = Command & CommandTerm & { readonly version?: number };
+type Given = Command & Partial<Pick<BuiltInCommand, 'version' | 'term'>>;
 
 export function applyCommand(given: Given): Applied {
   const { store, time, version = 1 } = given;
@@ -102,7 +101,7 @@ function applyTicketed(
 
 /** `sessions` is undefined before version 5. */
 function applyDecoded(
-  { time, offset, store, version = 1, [commandTerm]: term }: Given,
+  { time, offset, store, version = 1, term }: Given,
   command: AnyCommand,
   bytes: Buffer,
   sessions: Sessions | undefined,

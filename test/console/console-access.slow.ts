@@ -7,10 +7,11 @@ import { join } from 'node:path';
 import t from 'tap';
 import { serveNodeConsole } from '../../cli/serve/serve-console.js';
 import { queriesMax, sessionsMax } from '../../console/backend/console-session.js';
-import { Streams } from '../../index.js';
+import { startNode } from '../../embed/start-node.js';
 import { hashOf } from '../server/access/access-fixture.js';
 import { TestAuthority } from '../support/certificates.js';
-import { EmbeddedCluster, until } from '../support/embedded-cluster.js';
+import { until } from '../support/embedded-cluster.js';
+import { temporaryDirectory } from '../support/temporary.js';
 import { failOn } from '../streams/failed-groups.js';
 import { ConsoleSocket } from './console-socket.js';
 
@@ -54,30 +55,28 @@ async function certificateOf(
 }
 
 saveClients();
-const cluster = await EmbeddedCluster.start(t, 1, { tls, access, http: '127.0.0.1:0' });
-const node = cluster.node('n1');
+const directory: string = await temporaryDirectory(t, async () => {
+  await Promise.all([node.machines.close(), client.close()]);
+  await node.stop();
+});
+const ports = { listen: '127.0.0.1:0', http: '127.0.0.1:0' };
+const nodeOptions = { id: 'n1', clusterName: 'test', directory, tls, access, ...ports };
+const node = await startNode(nodeOptions, { machines: { streams: {} } });
 const client = node.client();
-const streams = await Streams.open(node);
-t.teardown(() => Promise.all([streams.close(), client.close()]));
+const streams = await node.machines.streams();
 
 function request(path: string, headers: Record<string, string> = {}): Promise<IncomingMessage> {
   return new Promise((resolve, reject) => {
     const options = { ca, headers, servername: 'localhost', agent: false };
-    get(`https://${node.httpAddress}${path}`, options, (response) => resolve(response.resume())).on(
-      'error',
-      reject,
-    );
+    get(`https://${node.facts.httpAddress}${path}`, options, (response) =>
+      resolve(response.resume()),
+    ).on('error', reject);
   });
 }
 
 const withoutConsole = await request('/console/');
 const proxy = 'https://ops.example.com';
-const url = await serveNodeConsole(
-  node,
-  cluster.optionsOf('n1'),
-  { consoleOrigins: [proxy] },
-  () => streams,
-);
+const url = await serveNodeConsole(node, nodeOptions, { consoleOrigins: [proxy] }, () => streams);
 
 t.test('a metrics port has no console by default', async (t) => {
   t.equal(withoutConsole.statusCode, 404);

@@ -1,11 +1,11 @@
 /** A third built-in machine, a set of names, needs only its state and its calls. Everything between them is in host/. */
 import t from 'tap';
 import type { Client } from '../../client/client.js';
+import { internal } from '../../client/internal.js';
 import { timeoutMsMax } from '../../common/call-scope.js';
 import type { Host } from '../../host/host.js';
 import type { Target } from '../../host/router.js';
 import { Router } from '../../host/router.js';
-import { opening } from '../../machine/machine-options.js';
 import { Machine } from '../../machine/machine.js';
 import type { RelayRight } from '../../proto/relay.js';
 import { SimulatedDirectory } from '../embed/directory/simulated-directory.js';
@@ -16,11 +16,11 @@ const policy = { service: 'names', unservedMessage: 'no node serves names' };
 function serveNames(host: Host): void {
   const supervisor = host.supervise({
     async open(signal) {
-      const machine = await Machine.open<unknown>(host.log, {
-        ...{ [opening]: { signal, timeoutMs: timeoutMsMax } },
-        name: 'names',
-        apply: ({ command, store }) => store.set(command.toString(), true),
-      });
+      const machine = await Machine[internal]<unknown>(
+        host.log,
+        { name: 'names', apply: ({ command, store }) => store.set(command.toString(), true) },
+        { opening: { signal, timeoutMs: timeoutMsMax }, builtIn: {} },
+      );
       return { machine, close: () => machine.close() };
     },
     onFailure: (error) => t.fail(error.message),

@@ -2,7 +2,7 @@ import t from 'tap';
 import { internal } from '../../client/internal.js';
 import { Topics } from '../../host/topics.js';
 import { applyDelayMs, delayedPageBytesMax, eagerMs } from '../../machine/lazy-apply.js';
-import type { HostOptions } from '../../machine/machine-options.js';
+import type { MachineParts } from '../../machine/machine-options.js';
 import { Machine } from '../../machine/machine.js';
 import { SimulatedCluster } from '../../testing/simulated-cluster.js';
 
@@ -13,13 +13,13 @@ async function start({ isBuiltIn = true } = {}) {
   await clock.run(Promise.all(nodes.map((node) => node.start())));
   clients.delayMsMax = 0;
   const readers = new Topics(clock);
-  const open = (name: string, times: number[], host: HostOptions = {}) => {
+  const open = (name: string, times: number[], parts: MachineParts = {}) => {
     const apply = () => times.push(clock.monotonicMs());
-    return clock.run(Machine.open(cluster.client(name), { name: 'm', apply, ...host }));
+    return clock.run(Machine[internal](cluster.client(name), { name: 'm', apply }, parts));
   };
   const [written, applied]: [number[], number[]] = [[], []];
   const writer = await open('writer', written);
-  const replica = await open('replica', applied, isBuiltIn ? { [internal]: { readers } } : {});
+  const replica = await open('replica', applied, isBuiltIn ? { builtIn: { readers } } : {});
   const write = async (durationMs: number, pauseMs = 2, command = 'a') => {
     for (const endMs = clock.monotonicMs() + durationMs; clock.monotonicMs() < endMs;) {
       await clock.run(writer.submit(command));

@@ -77,7 +77,7 @@ const directions: readonly (readonly [of: RegExp, mayImport: RegExp])[] = [
   [/^cli\/commands\/salvage\//, /^((cli|proto|common|machine|streams)\/|server\/index\.ts$)/],
   [
     /^cli\//,
-    /^((cli|console|client|proto|common)\/|(server\/index|streams\/(checks\/[\w-]+|entry-decoder|state\/json-syntax)|records\/inspector|embed\/(machines|pending-upgrade|restored|restore-marker|directory\/(connect|served-directory|stopped))|index)\.ts$)/,
+    /^((cli|console|client|proto|common)\/|(server\/index|streams\/(checks\/[\w-]+|entry-decoder|state\/json-syntax)|records\/inspector|embed\/(machines|pending-upgrade|restored|restore-marker|start-node|directory\/(connect|served-directory|stopped))|index)\.ts$)/,
   ],
   [
     /^console\//,
@@ -166,6 +166,25 @@ t.test('nor does it import what does', async (t) => {
     );
   // The option `directory` asks for a real disk. Simulations pass `store` instead.
   t.same(found, ['machine/machine-options.ts -> machine/level/level-disk.ts']);
+});
+
+function filesWith(pattern: RegExp): string[] {
+  return sourceFiles().filter((path) => pattern.test(codeOf(readText(path))));
+}
+
+t.test('one function starts a node, and one class opens its machines', async (t) => {
+  t.same(filesWith(/\bServerNode\.start\(|\bnew Machines\(/), ['embed/start-node.ts']);
+  t.same(filesWith(/\bnew RecordHost\(/), ['embed/machines.ts']);
+  t.same(filesWith(/\b(Node\.start|Machine\.open)(<\w+>)?\(/), ['testing/replica.ts']);
+});
+
+t.test('the layers above the client have no symbol key of their own', async (t) => {
+  const keyed = filesWith(/\bSymbol(\.for)?\(['`]@?loglog/);
+  t.same(
+    keyed.filter((path) => !/^(proto|common|client)\//.test(path)),
+    [],
+  );
+  t.ok(keyed.includes('client/internal.ts'), 'the search works');
 });
 
 t.test('no line is left for later', async (t) => {

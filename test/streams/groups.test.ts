@@ -1,5 +1,6 @@
 /** Consumer groups as an application uses them, in virtual time. */
 import t from 'tap';
+import { internal } from '../../client/internal.js';
 import type { ConsumeOptions, Delivery, Streams } from '../../index.js';
 import { Machine } from '../../index.js';
 import { applyCommand } from '../../streams/state/apply.js';
@@ -271,11 +272,8 @@ t.test(
       await Promise.all(paths.map((path) => streams.append(path, 'x'.repeat(3000))));
     await streams.consume('queue', { prefix: 'a/', trim: true, concurrency: 50 }, () => {});
     await pause(100);
-    await using replica = await Machine.open(admin, {
-      name: 'streams',
-      version: 5,
-      apply: applyCommand,
-    });
+    const options = { name: 'streams', version: 5, apply: applyCommand };
+    await using replica = await Machine[internal](admin, options, { builtIn: {} });
     t.same([...replica.store.entries({ prefix: 'data/' })], []);
   }),
 );

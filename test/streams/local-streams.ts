@@ -1,7 +1,6 @@
 /** The streams machine on a store in memory, without a log. */
 import assert from 'node:assert/strict';
 import { KeyValueStore } from '../../machine/store/key-value-store.js';
-import { commandTerm } from '../../machine/machine-options.js';
 import type { Applied } from '../../streams/state/apply.js';
 import { applyCommand } from '../../streams/state/apply.js';
 import type { StreamData } from '../../streams/state/chunks.js';
@@ -51,11 +50,7 @@ export class LocalStreams {
 
   applyEntry(command: Buffer): Applied {
     const { store, version, term } = this;
-    const at = {
-      offset: (this.#offset += 1),
-      time: new Date(this.timeMs),
-      ...(term !== undefined && { [commandTerm]: term }),
-    };
+    const at = { offset: (this.#offset += 1), time: new Date(this.timeMs), term };
     return store.transact(() => applyCommand({ command, store, version, ...at }));
   }
 

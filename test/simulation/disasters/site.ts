@@ -6,7 +6,6 @@ import type { Client, Command, NodeOptions } from '../../../index.js';
 import { Machine, Streams } from '../../../index.js';
 import { HostedRecords } from '../../records/hosted-records.js';
 import { KeyValueStore } from '../../../machine/store/key-value-store.js';
-import { opening } from '../../../machine/machine-options.js';
 import type { LogLogError } from '../../../proto/errors.js';
 import { StreamService } from '../../../streams/service/stream-service.js';
 import { MemoryStateDisk } from '../../../testing/memory-state-disk.js';
@@ -21,7 +20,7 @@ import { JobProcess } from '../../records/job-cluster.js';
 export const machineNames = ['streams', 'jobs', 'ledger', 'orders'] as const;
 export type MachineName = (typeof machineNames)[number];
 
-const patient = { [opening]: { timeoutMs: 600_000 } };
+const patient = { opening: { timeoutMs: 600_000 } };
 
 /** Padding only makes garbage. The sequence of facts makes any difference between replicas visible. */
 function applyFact({ command, store }: Command): void {
@@ -138,10 +137,11 @@ export class App {
       const machine = async () => (await host.open()).machine as Machine<unknown>;
       return { ...common, machine, write: (id) => process.add({ id }) };
     }
-    const options = { name, apply: applyFact, store, logger, ...patient };
-    const machine = await Machine.open<unknown>(
+    const options = { name, apply: applyFact, store, logger };
+    const machine = await Machine[internal]<unknown>(
       name === 'orders' ? client().log(name) : log,
       options,
+      patient,
     );
     machine.once('stopped', (reason) => {
       this.#refused(name, reason, clock);

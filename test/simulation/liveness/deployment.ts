@@ -13,10 +13,8 @@ import { clientOf } from '../../../embed/directory/connect.js';
 import { LocalServices } from '../../../embed/directory/local-services.js';
 import { localClientOptions } from '../../../embed/local-client.js';
 import { Host } from '../../../host/host.js';
-import { opening } from '../../../machine/machine-options.js';
 import { KeyValueStore } from '../../../machine/store/key-value-store.js';
 import { RecordHost } from '../../../records/service/record-host.js';
-import { atFirstUse, startPolicy } from '../../../streams/service/root-replica.js';
 import { StreamService } from '../../../streams/service/stream-service.js';
 import { Streams } from '../../../streams/streams.js';
 import { MemoryStateDisk } from '../../../testing/memory-state-disk.js';
@@ -87,7 +85,7 @@ export class Deployment {
     this.options.print?.(`${(this.nowMs / 1000).toFixed(3)} ${line}`);
   }
 
-  /** Mirrors `serveMachines`, whose stores cannot be replaced with simulated ones. */
+  /** Mirrors `Machines`, whose stores cannot be replaced with simulated ones. */
   async startNode(node: SimulatedNode): Promise<void> {
     const logger = this.#logger(node.id);
     await node.start({ logger });
@@ -117,9 +115,9 @@ export class Deployment {
       logger,
       root: {
         store,
-        [atFirstUse]: true,
-        [opening]: { timeoutMs: timeoutMsMax },
-        [startPolicy]: { isFatal: ({ retry }) => retry === 'no' },
+        atFirstUse: true,
+        opening: { timeoutMs: timeoutMsMax },
+        startPolicy: { isFatal: ({ retry }) => retry === 'no' },
       },
       disks: { open: async () => stateDiskOf(node), remove: async () => undefined },
     });

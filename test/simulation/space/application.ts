@@ -7,7 +7,6 @@ import type { NodeOptions } from '../../../index.js';
 import { Machine, Streams } from '../../../index.js';
 import { HostedRecords } from '../../records/hosted-records.js';
 import { KeyValueStore } from '../../../machine/store/key-value-store.js';
-import { opening } from '../../../machine/machine-options.js';
 import { StreamService } from '../../../streams/service/stream-service.js';
 import { MemoryStateDisk } from '../../../testing/memory-state-disk.js';
 import type { ClusterOptions } from '../../../testing/simulated-cluster.js';
@@ -82,7 +81,7 @@ export class Application {
     const service = await StreamService.open(log, {
       logger,
       hotBytes: this.hotBytes,
-      root: { store: () => this.#store('streams'), [opening]: { timeoutMs: 600_000 } },
+      root: { store: () => this.#store('streams'), opening: { timeoutMs: 600_000 } },
       disks: { open: async (shard: string) => this.#disk(shard), remove: async () => {} },
     });
     const streams = Reflect.construct(Streams, [{ service }]) as Streams;

@@ -7,7 +7,6 @@ import type { Client, Command } from '../../../index.js';
 import { Machine } from '../../../index.js';
 import { HostedRecords } from '../../records/hosted-records.js';
 import { KeyValueStore } from '../../../machine/store/key-value-store.js';
-import { opening } from '../../../machine/machine-options.js';
 import { MemoryStateDisk } from '../../../testing/memory-state-disk.js';
 import type { SpaceFaults } from '../../../testing/space-faults.js';
 import { JobProcess } from '../../records/job-cluster.js';
@@ -145,14 +144,8 @@ export class MixedCluster {
     const logger = this.#logger;
     const shared = this.small.on(id)[internal].service().host;
     const host = new HostedRecords(shared, { store: storeOf('jobs') });
-    const limits = { [opening]: { timeoutMs: 600_000 } };
-    const own = await Machine.open(log, {
-      name: 'own',
-      apply,
-      logger,
-      store: storeOf('own'),
-      ...limits,
-    });
+    const options = { name: 'own', apply, logger, store: storeOf('own') };
+    const own = await Machine[internal](log, options, { opening: { timeoutMs: 600_000 } });
     await host.open();
     this.#members.set(id, { host, own, jobs: new JobProcess(id, clock, client(), host) });
   }

@@ -5,7 +5,6 @@ import { quiet } from '../../../common/logger.js';
 import type { Client, NodeOptions } from '../../../index.js';
 import { Streams } from '../../../index.js';
 import { KeyValueStore } from '../../../machine/store/key-value-store.js';
-import { opening } from '../../../machine/machine-options.js';
 import type { StateDisk } from '../../../machine/store/state-disk.js';
 import type { Identity } from '../../../server/identity/identity.js';
 import { loadIdentity, saveIdentity } from '../../../server/identity/identity.js';
@@ -173,7 +172,7 @@ export class SmallCluster {
       root: {
         // A small cache, so that reads reach the disk.
         store: async () => KeyValueStore.open(await openDisk(''), 256 * KiB),
-        [opening]: { timeoutMs: 600_000 },
+        opening: { timeoutMs: 600_000 },
       },
       disks: { open: openDisk, remove: async (log: string) => void member.disks.delete(log) },
     });

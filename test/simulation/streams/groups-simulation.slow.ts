@@ -62,7 +62,9 @@ t.test(
         name: 'streams',
         apply(given) {
           const before = queuesIn(given.store);
-          const applied = applyCommand({ ...given, version: limitsVersion });
+          // The machine of an application receives no terms, so the offset stands in for the elections.
+          const term = 1 + Math.floor(given.offset / 10_000);
+          const applied = applyCommand({ ...given, version: limitsVersion, term });
           checkStep(before, given.store, given.command, applied);
           return applied;
         },

@@ -1,6 +1,7 @@
 /** Schedules whose instances differ, and what release 0.3.0 or an interrupted deletion may have left of one. */
 import { createHash } from 'node:crypto';
 import t from 'tap';
+import { internal } from '../../../client/internal.js';
 import type { Client, ScheduleOptions, StreamWorker, Tick } from '../../../index.js';
 import { Machine } from '../../../index.js';
 import { applyCommand } from '../../../streams/state/apply.js';
@@ -14,7 +15,7 @@ const every = (seconds: number): string => `*/${seconds} * * * * *`;
 /** Submits a command as a client of 0.3.0 could. */
 async function submit(client: Client, command: Parameters<typeof encodeCommand>[0], data = '') {
   const options = { name: 'streams', apply: applyCommand, version: sessionsVersion };
-  await using machine = await Machine.open(client, options);
+  await using machine = await Machine[internal](client, options, { builtIn: {} });
   return (await machine.submit(encodeCommand(command, Buffer.from(data)))).reply;
 }
 
