@@ -2,7 +2,6 @@
 import type { ErrorCode } from '../proto/errors.js';
 import type { Rejection, Reply } from './state/rejected.js';
 
-/** Where codes share a status, the one that release 0.2.0 relays without an error code comes first. */
 const statuses: Readonly<Record<Reply['code'], number>> = {
   EXISTED: 200,
   PRODUCED: 200,

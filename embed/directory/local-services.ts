@@ -71,7 +71,7 @@ export class LocalServices {
     };
   }
 
-  /** Refuses further calls, and waits for the writes in progress. Before version 5 of the streams, none can be retried. */
+  /** Refuses further calls, and waits for the writes in progress. */
   async drain(clock: Clock, timeoutMs: number): Promise<void> {
     const drained = deferred<void>();
     this.#drained = () => drained.resolve();

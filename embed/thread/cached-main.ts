@@ -37,7 +37,7 @@ function isPrivate(directory: string): boolean {
   return userId === undefined || (uid === userId && (mode & 0o077) === 0);
 }
 
-/** Earlier releases created the cache with the umask, so another user may have changed its files. */
+/** If the cache is not private, another user may have changed its files. */
 function clearIfUnfit(directory: string): void {
   if (lstatSync(directory, { throwIfNoEntry: false }) === undefined) return;
   if (!isPrivate(directory) || readdirSync(directory, { recursive: true }).length > cacheFilesMax)

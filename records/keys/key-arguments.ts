@@ -54,7 +54,7 @@ export const keyOptionTypes: {
   watch: { signal, onCaughtUp },
 };
 
-/** For the calls that have ignored a second argument in earlier releases, such as the index that `Array.map` passes. */
+/** For the calls that tolerate any other second argument, such as the index that `Array.map` passes. */
 export function signalIn(
   call: string,
   options: Pick<KeyOptions, 'signal'> | undefined,

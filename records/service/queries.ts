@@ -1,6 +1,6 @@
 /**
  * Operations that exist only as reads. `apply` refuses their names like any unknown one, so they are no part of the
- * machine's format, and a new one needs no version. A node of an earlier release answers that it does not know them.
+ * machine's format, and a new one needs no version. A node that lacks a query answers that it does not know it.
  */
 import type { Operation } from '../core/operation.js';
 import type { Outcome } from '../core/refusal.js';

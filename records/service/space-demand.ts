@@ -45,10 +45,7 @@ export function strictest(demands: readonly (SpaceDemand | undefined)[]): SpaceD
 
 const [exemptByte, workByte, resultByte, firstClaimByte] = [0, 1, 2, 128];
 
-/**
- * The first byte of a relayed write. For a claim, it also has the rounded logarithm of `expectedBytes`. LogLog 0.5.0 sends
- * only 0 and 1, and treats every other value as 0.
- */
+/** The first byte of a relayed write. For a claim, it also has the rounded logarithm of `expectedBytes`. */
 export function encodeDemand(demand: SpaceDemand | undefined): number {
   if (demand === undefined) return exemptByte;
   if (demand.use !== 'claim') return demand.use === 'work' ? workByte : resultByte;

@@ -1,6 +1,6 @@
 /**
  * Finds streams by any spelling of their name. A stream is stored under the spelling it was created with, which is what
- * `authorize` callbacks and nodes of earlier releases compare.
+ * `authorize` callbacks compare.
  */
 import { normalizedName, spellingsByPart } from '../../common/stream-names.js';
 import type { KeyValues } from '../../machine/store/key-values.js';

@@ -1,8 +1,8 @@
 /**
  * The values that MessagePack has and JSON lacks: dates, and numbers that are not finite. The Redis adapters preserve them.
  *
- * A message keeps their JSON forms in place, where releases up to 0.7.0 read them, and describes the real values in a
- * separate tree with the same keys. For `{ data: ['e', { at: new Date(5), max: Infinity }] }`, the tree is
+ * A message keeps their JSON forms in place, and describes the real values in a separate tree with the same keys.
+ * For `{ data: ['e', { at: new Date(5), max: Infinity }] }`, the tree is
  * `{ data: { 1: { at: 5, max: 'Infinity' } } }`.
  */
 import { types } from 'node:util';

@@ -1,7 +1,7 @@
 /**
  * Validates JSON (RFC 8259) in one pass without building values. `JSON.parse` needs seconds and hundreds of megabytes
- * for a body with millions of arrays, objects or keys. Both must accept exactly the same texts, because replicas of
- * earlier releases validate commands with `JSON.parse`.
+ * for a body with millions of arrays, objects or keys. Both must accept exactly the same texts, because logs hold
+ * commands that `JSON.parse` has validated, and replaying them must give the same state.
  */
 import { isUtf8 } from 'node:buffer';
 import { Rejected } from './rejected.js';

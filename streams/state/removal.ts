@@ -22,7 +22,7 @@ const dueKey = (timeMs: number, id: number): string =>
 export interface Removal {
   readonly store: KeyValues;
   readonly timeMs: number;
-  /** False below machine version 4, where replicas of earlier releases must arrive at the same state. */
+  /** False while commands from before machine version 4 are replayed. */
   readonly isLimitsVersion: boolean;
 }
 

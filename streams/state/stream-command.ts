@@ -125,7 +125,7 @@ export interface Checkpoint {
   readonly version: number;
   /** JSON text. */
   readonly state: string;
-  /** What `state` cannot express (exact-state.ts). Release 0.2.0 stores and ignores it. */
+  /** What `state` cannot express (exact-state.ts). */
   readonly exact?: string | undefined;
 }
 
@@ -159,23 +159,20 @@ export interface RouteCommand {
   readonly route: Route;
 }
 
-/** Commands that LogLog 0.1.0 does not know. */
+/** The commands that machine version 1 lacks. */
 export type ExtendedCommand =
   ConsumerCommand | CheckpointCommand | BindCommand | TierCommand | RouteCommand;
 
-/**
- * The machine version from which extended commands take effect. It stops replicas of 0.1.0, including those that start
- * from a snapshot and would never see the commands.
- */
+/** The machine version from which extended commands take effect. */
 export const extendedVersion = 2;
 
-/** The machine version that adds batches, consumer groups and writer leases. It stops replicas of 0.2.0. */
+/** The machine version that adds batches, consumer groups and writer leases. */
 export const groupsVersion = 3;
 
-/** The machine version that adds limits per stream, and removes more of what is no longer needed. It stops replicas of 0.3.0. */
+/** The machine version that adds limits per stream, and removes more of what is no longer needed. */
 export const limitsVersion = 4;
 
-/** The machine version that adds sessions. It stops replicas of 0.6.0. */
+/** The machine version that adds sessions. */
 export const sessionsVersion = 5;
 
 export type AnyCommand = Ticketed &
@@ -189,7 +186,7 @@ export type AnyCommand = Ticketed &
     | RevokeCommand
   );
 
-/** Raised when older nodes must not apply what newer ones write. */
+/** The format of a command. A replica applies none whose format it does not know. */
 const version = 1;
 
 const lineStart = `{"version":${version},`;

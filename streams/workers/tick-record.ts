@@ -3,8 +3,7 @@
  * each tick. During a deployment several calendars apply, and each has its own progress.
  *
  * The sequence is `TIME HEX`. TIME is that of the newest tick, plus a millisecond for each change since then. HEX is
- * the progress as JSON, followed by the digest of the writer's calendar. Release 0.3.0 writes only the digest, and
- * reads only that and the time.
+ * the progress as JSON, followed by the digest of the writer's calendar. A record of release 0.3.0 has only the digest.
  */
 import { Calendar } from './calendar.js';
 

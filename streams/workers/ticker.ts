@@ -49,7 +49,7 @@ export class Ticker {
   readonly #path: string;
   readonly #calendar: Calendar;
   readonly #runsAll: boolean;
-  /** As last seen. It outlasts a record that an instance of an earlier release overwrites. */
+  /** As last seen. It outlasts the record, which is deleted when its stream is replaced. */
   #progress: Progress | undefined;
 
   constructor(service: StreamService, group: GroupIdentity, calendar: Calendar, runsAll: boolean) {
@@ -116,7 +116,7 @@ export class Ticker {
     }
   }
 
-  /** In release 0.3.0, any client could write to the stream. */
+  /** A stream that release 0.3.0 has stored may hold the writes of any client. */
   #isUsable({ isClosed, contentType: type, sequence }: StreamEnd): boolean {
     const isRecord = sequence === undefined || readRecord(sequence, this.#calendar) !== undefined;
     return !isClosed && isJson(type) && isRecord;
@@ -164,7 +164,7 @@ export class Ticker {
           ? { ...newer, keepUntilMs: older.keepUntilMs }
           : newer;
     } else if (record?.progress.length === 0 && record.timeMs > own.untilMs)
-      // Release 0.3.0 does not say which of the earlier ticks it has appended.
+      // A record of release 0.3.0 does not say which of the earlier ticks were appended.
       own = { ...own, untilMs: record.timeMs };
     return (this.#progress = own);
   }
