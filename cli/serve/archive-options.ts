@@ -1,7 +1,5 @@
-/** The archive flags of `serve` and `dev`. */
-import type { Option } from 'commander';
+/** The archive flags of `dev`. */
 import { defaults } from '../../server/index.js';
-import { flagOf } from './serve-options.js';
 
 export interface ArchiveFlags {
   readonly archive?: string;
@@ -9,10 +7,6 @@ export interface ArchiveFlags {
   readonly archiveInterval: number;
   /** Milliseconds. */
   readonly archiveRetainAge?: number;
-}
-
-export function archiveOptions(): Option[] {
-  return (['archive', 'archiveIntervalMs', 'archiveRetainAgeMs'] as const).map(flagOf);
 }
 
 /** The same settings as arguments of `serve`. */

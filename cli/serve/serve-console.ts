@@ -1,5 +1,4 @@
 /** The web console, for `loglog serve --console`, `loglog dev` and `npm start`. */
-import { Option } from 'commander';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { createServer, request as sendRequest } from 'node:http';
 import { pipeline } from 'node:stream';
@@ -12,7 +11,6 @@ import type { StartOptions } from '../../server/index.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { ConsoleHandler } from '../../server/index.js';
 import { consolePath, isConsoleRequest, openSecurity, routeUpgrades } from '../../server/index.js';
-import { parseOrigins } from '../shared/command-options.js';
 import { targetFlags } from '../shared/suggested-command.js';
 import { localHost } from './local-cluster.js';
 
@@ -20,16 +18,6 @@ export interface ConsoleFlags {
   readonly http?: string;
   readonly console?: boolean;
   readonly consoleOrigins?: readonly string[];
-}
-
-export function consoleOptions(): Option[] {
-  return [
-    new Option('--console', `serve the read-only web console at ${consolePath} on --http`),
-    new Option(
-      '--console-origins <origin,...>',
-      'further origins of the console, such as a reverse proxy',
-    ).argParser((list) => parseOrigins(list, { allowsAny: false })),
-  ].map((option) => option.helpGroup('Console:'));
 }
 
 /** Throws CONFIG_INVALID. */

@@ -9,13 +9,13 @@ import type { LogLevel } from '../shared/command-options.js';
 import { logLevelOption, parseOrigins, timeoutOption } from '../shared/command-options.js';
 import type { ConsoleFlags } from './serve-console.js';
 import type { StreamsFlags } from './serve-streams.js';
-import { streamsPort, threadsOption } from './serve-streams.js';
+import { parseThreads, streamsPort } from './serve-streams.js';
 
 /** These flags depend on other parts of the command line. */
 const refinements: Partial<Record<SettingName, (option: Option) => Option>> = {
   streams: (option) => option.preset(`127.0.0.1:${streamsPort}`),
   streamsOrigins: (option) => option.argParser((list) => parseOrigins(list, { allowsAny: true })),
-  streamsThreads: () => threadsOption(),
+  streamsThreads: (option) => option.argParser(parseThreads),
   consoleOrigins: (option) => option.argParser((list) => parseOrigins(list, { allowsAny: false })),
   logLevel: () => logLevelOption('info'),
   timeout: () => timeoutOption('startup'),

@@ -1,5 +1,4 @@
 /** `--streams`: named streams over HTTP, for `loglog dev` and `loglog serve`. */
-import { Option } from 'commander';
 import { internal } from '../../client/internal.js';
 import type { ListenAddress } from '../../common/listen.js';
 import { listen } from '../../common/listen.js';
@@ -8,7 +7,7 @@ import { invalidAddress, splitAddress } from '../../common/parse/address.js';
 import type { Streams } from '../../index.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { StreamsSecurity } from '../../server/index.js';
-import { parseBytes, parseCount, parseDuration, parseOrigins } from '../shared/command-options.js';
+import { parseCount } from '../shared/command-options.js';
 import { deferredHandler } from './deferred-handler.js';
 import { canShareAPort } from './http-threads.js';
 
@@ -27,46 +26,13 @@ export interface StreamsFlags {
   readonly streamsThreads?: number;
 }
 
-export function longPollOption(): Option {
-  return new Option('--long-poll <duration>', 'long-poll timeout for --streams (default: 20s)')
-    .argParser(parseDuration)
-    .helpGroup('Streams:');
-}
-
-export function hotBytesOption(): Option {
-  return new Option(
-    '--streams-hot-bytes <size>',
-    'stream data kept locally with tiering (default: 128MiB)',
-  )
-    .argParser(parseBytes)
-    .helpGroup('Streams:');
-}
-
-export function threadsOption(): Option {
-  return new Option(
-    '--streams-threads <count>',
-    "threads that serve --streams, including the node's own (default: 1)",
-  )
-    .argParser(parseThreads)
-    .helpGroup('Streams:');
-}
-
-function parseThreads(text: string): number {
+export function parseThreads(text: string): number {
   const count = parseCount('--streams-threads', text, threadsMax);
   if (count <= 2 || canShareAPort(process.platform, process.versions.node)) return count;
   throw new LogLogError(
     'CONFIG_INVALID',
     'more than 2 threads require Linux and Node.js 22.12 or later; upgrade Node.js, or use 2',
   );
-}
-
-export function streamsOriginsOption(): Option {
-  return new Option(
-    '--streams-origins <origin,...>',
-    'other web origins allowed to use --streams (CORS)',
-  )
-    .argParser((list) => parseOrigins(list, { allowsAny: true }))
-    .helpGroup('Streams:');
 }
 
 /** The server ends with the process. Closing the host before saves reading the log again. */

@@ -2,17 +2,12 @@
 import { Command, Option } from 'commander';
 import { splitList } from '../../common/parse/address.js';
 import { lacksUnit } from '../../common/parse/duration.js';
-import { defaultClientPort, parseHosts, parsePeerHosts } from '../../common/parse/host-lists.js';
+import { defaultClientPort, parsePeerHosts } from '../../common/parse/host-lists.js';
 import { invalidOrigin, parseOrigin } from '../../common/parse/origin.js';
-import {
-  parseAddresses,
-  parseAge,
-  parseBytes,
-  parseBytesOrZero,
-  parseDuration,
-} from '../../common/parse/setting-values.js';
+import { parseDuration } from '../../common/parse/setting-values.js';
 import { parseTimeOrAge } from '../../common/parse/time.js';
 import { hasSecret } from '../../common/secret/secret-variables.js';
+import { addressList } from '../../common/settings/syntax.js';
 import type { Client } from '../../index.js';
 import type { DirectoryClient } from '../../embed/directory/connect.js';
 import { LogLogError } from '../../proto/errors.js';
@@ -48,12 +43,7 @@ export const clusterOption = () =>
   new Option('--cluster <host:port,...>', 'client addresses of one or more nodes')
     .env('LOGLOG_CLUSTER')
     .default(listedHosts() ?? defaultCluster, "the 'loglog dev' cluster")
-    .argParser(addressList(defaultClientPort));
-
-/** With a secret, an address may omit its port. */
-export function addressList(defaultPort: number): (text: string) => string[] {
-  return (text) => (hasSecret(process.env) ? parseHosts(text, defaultPort) : parseAddresses(text));
-}
+    .argParser((text) => addressList(defaultClientPort)(text, hasSecret(process.env)));
 
 /** With the variables of a node that has a secret, commands reach its cluster at the default client port. */
 function listedHosts(): string[] | undefined {
@@ -117,28 +107,6 @@ export interface RetentionOptions {
   readonly retainAge?: number;
   /** Bytes. */
   readonly retainFree?: number;
-}
-
-const retentionGroup = 'Retention (by default, your own entries are kept forever):';
-
-export function keepHistoryOption(): Option {
-  const what = 'also keep the superseded entries of streams and state machines';
-  return new Option('--keep-history', what).helpGroup(retentionGroup);
-}
-
-/** The retention flags of a node, keyed by the option names of `Node.start`. */
-export function retentionOptions() {
-  const option = (flags: string, what: string, parse: (text: string) => number) =>
-    new Option(flags, what).argParser(parse).helpGroup(retentionGroup);
-  return {
-    retainBytes: option('--retain-bytes <size>', 'maximum log size, such as 100GB', parseBytes),
-    retainAgeMs: option('--retain-age <duration>', 'maximum entry age, such as 30d', parseAge),
-    retainFreeBytes: option(
-      '--retain-free <size>',
-      'trim the log to keep this much disk space free',
-      parseBytesOrZero,
-    ),
-  };
 }
 
 /** For `addHelpText('after', …)`. */
