@@ -178,14 +178,16 @@ t.test('one function starts a node, and one class opens its machines', async (t)
   t.same(filesWith(/\b(Node\.start|Machine\.open)(<\w+>)?\(/), ['testing/replica.ts']);
 });
 
-t.test('the layers above the client have no symbol key of their own', async (t) => {
-  const keyed = filesWith(/\bSymbol(\.for)?\(['`]@?loglog/);
-  t.same(
-    keyed.filter((path) => !/^(proto|common|client)\//.test(path)),
-    [],
-  );
-  t.ok(keyed.includes('client/internal.ts'), 'the search works');
-});
+t.test(
+  'symbol keys are only for the internal interface and for copies of the package',
+  async (t) => {
+    t.same(filesWith(/\bSymbol(\.for)?\(['`]@?loglog/).toSorted(), [
+      'client/internal.ts',
+      'common/abort-listeners.ts',
+      'proto/copies.ts',
+    ]);
+  },
+);
 
 t.test('no line is left for later', async (t) => {
   // In two parts, so that this file does not find itself.
