@@ -3,11 +3,14 @@ import { existsSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { disposableVariable } from '../../common/disposable-data.js';
 import { isOnOverlay } from '../../common/file-system-space.js';
-import { LogLogError } from '../../proto/errors.js';
+import { asLogLogError, LogLogError } from '../../proto/errors.js';
 import { withStore } from '../archive/stores/open-store.js';
 import { systemDisk } from '../disk/system-disk.js';
 import { hasIdentity } from '../identity/identity.js';
-import { checkNoEarlierCluster, otherClusterIn } from '../replica/archiving/earlier-clusters.js';
+import {
+  checkNoEarlierCluster,
+  checkNoOtherCluster,
+} from '../replica/archiving/earlier-clusters.js';
 import type { Replica } from '../replica/replica.js';
 import type { NodeSettings } from '../settings/options.js';
 import { archiveOff } from '../settings/options.js';
@@ -43,14 +46,16 @@ export async function checkArchiveUnused(settings: NodeSettings): Promise<void> 
 
 /**
  * For a node with existing data whose log has no archive yet. Throws CONFIG_INVALID if the archive holds another cluster
- * of this name. An archive that cannot be read never keeps such a node from starting; the archiver reports it.
+ * of this name, or may not be mounted. An outage never keeps such a node from starting, so the leader repeats the check
+ * before its first upload.
  */
 export async function checkAddedArchive(settings: NodeSettings, log: Replica): Promise<void> {
   const { archive } = settings;
   if (archive === undefined || archive === archiveOff) return;
   if (log.control.store.tip.archive !== null) return;
-  const problem = await withStore(archive, (store) =>
-    otherClusterIn(store, settings, log.identity.clusterId),
-  ).catch(() => undefined);
-  if (problem !== undefined) throw problem;
+  await withStore(archive, (store) =>
+    checkNoOtherCluster(store, settings, log.identity.clusterId),
+  ).catch((error: unknown) => {
+    if (asLogLogError(error).code !== 'UNAVAILABLE') throw error;
+  });
 }

@@ -11,6 +11,7 @@ import { ObjectNames } from '../object-names.js';
 import type { ByteRange, ObjectStore, StoredObject, StoreOperation } from '../object-store.js';
 import { byName, missingObject, storeFailure, storeRefusal } from '../object-store.js';
 import { runStoreCall } from '../store-call.js';
+import { checkMounted } from './mount-check.js';
 
 const timeoutMs = 5 * 60_000;
 
@@ -26,6 +27,7 @@ const unlisted = /^\.|^lost\+found$/;
 export class FileStore implements ObjectStore {
   readonly url: string;
   readonly directories: NonNullable<ObjectStore['directories']> = {
+    checkMounted: (signal) => this.#call('list', '', signal, () => checkMounted(this.#root)),
     create: (prefix, signal) =>
       this.#call('put', prefix, signal, async () => {
         await this.#createRoot();
@@ -130,15 +132,17 @@ export class FileStore implements ObjectStore {
 
   /** The root of a named log is protected by the archive around it, which the nodes of several users may share. */
   async #createRoot(): Promise<void> {
-    if (await isInArchive(this.#root)) await disk.makeDirectory(this.#root);
-    else await disk.makeDirectory(this.#root, 'private');
+    if (await isInArchive(this.#root)) return disk.makeDirectory(this.#root);
+    await checkMounted(this.#root);
+    await disk.makeDirectory(this.#root, 'private');
   }
 
   async #checkDirectory(operation: StoreOperation, prefix: string): Promise<void> {
     const path = join(this.#root, prefix);
     if ((await unlessMissing(`stat ${path}`, stat(path))) !== undefined) return;
     const reason =
-      'the directory is missing; mount the archive on every node or, if its objects are permanently ' +
+      'the directory is missing; mount the archive on every node; if the volume was mounted after archiving began, ' +
+      'it hides the objects, so unmount it and move them onto it; if they are permanently ' +
       `lost, create ${path}`;
     throw storeFailure(operation, `${this.url}/${prefix}`, reason);
   }

@@ -18,7 +18,7 @@ const afresh =
 
 /**
  * Lists the whole archive. Throws CONFIG_INVALID if it holds a cluster of this name, or one whose name is unreadable,
- * and UNAVAILABLE if the store fails.
+ * or if its volume may not be mounted. Throws UNAVAILABLE if the store fails.
  */
 export async function checkNoEarlierCluster(store: ObjectStore, node: NewNode): Promise<void> {
   const { lineages, damage } = await lineagesNamed(store, node.clusterName);
@@ -34,17 +34,19 @@ export async function checkNoEarlierCluster(store: ObjectStore, node: NewNode): 
 }
 
 /**
- * For a cluster that was bootstrapped without its archive, as by a script without options. Returns CONFIG_INVALID if the
- * archive holds a cluster of this name, and nothing of `clusterId`. Throws if the store fails.
+ * For a cluster that was bootstrapped without its archive, as by a script without options. Throws CONFIG_INVALID if the
+ * archive holds a cluster of this name, and nothing of `clusterId`, or may not be mounted. Throws UNAVAILABLE if
+ * the store fails.
  */
-export async function otherClusterIn(
+export async function checkNoOtherCluster(
   store: ObjectStore,
   node: NewNode,
   clusterId: string,
-): Promise<LogLogError | undefined> {
-  const { lineages, clusterIds } = await lineagesNamed(store, node.clusterName);
-  if (lineages.length === 0 || clusterIds.includes(clusterId)) return undefined;
-  return new LogLogError(
+  signal?: AbortSignal,
+): Promise<void> {
+  const { lineages, clusterIds } = await lineagesNamed(store, node.clusterName, signal);
+  if (lineages.length === 0 || clusterIds.includes(clusterId)) return;
+  throw new LogLogError(
     'CONFIG_INVALID',
     `the archive ${store.url} holds another cluster named ${node.clusterName}, whose data ${node.directory} lacks; ` +
       'to keep the data of this directory, set archive (--archive, LOGLOG_ARCHIVE) to a new prefix; to recover the archived data ' +
@@ -60,8 +62,12 @@ interface Findings {
   readonly clusterIds: readonly string[];
 }
 
-async function lineagesNamed(store: ObjectStore, wanted: string): Promise<Findings> {
-  const { signal } = new AbortController();
+async function lineagesNamed(
+  store: ObjectStore,
+  wanted: string,
+  signal = new AbortController().signal,
+): Promise<Findings> {
+  await store.directories?.checkMounted(signal);
   const restorable = (await store.list('', signal)).flatMap(({ name }) => {
     const owner = ObjectNames.of(name);
     return owner?.manifest === name ? [owner] : [];

@@ -1,0 +1,46 @@
+/** A file archive whose volume is missing at the first start, with real mounts. */
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import t from 'tap';
+import { HostProcess } from '../../support/host-process.js';
+import { temporaryDirectory } from '../../support/temporary.js';
+import { canMount } from '../../system/nemesis/namespace.js';
+
+const program = `
+  import { open } from ${JSON.stringify(import.meta.resolve('../../../index.js'))};
+  await open({ directory: 'data' }).then(
+    ({ close }) => close().then(() => console.log('opened')),
+    ({ code, message }) => console.log(code, message),
+  );`;
+
+const skip = !(await canMount()) && 'mount namespaces are unavailable';
+
+t.test('a new cluster does not archive to the disk below its volume', { skip }, async (t) => {
+  const directory = await temporaryDirectory(t);
+  const run = async (script: string): Promise<string> => {
+    const prelude =
+      'unset _LOGLOG_DISPOSABLE; start() { "$0" --input-type=module --eval "$PROGRAM"; }';
+    const command = ['unshare', '-rm', 'sh', '-ec', `${prelude}; ${script}`, process.execPath];
+    const host = new HostProcess(t, directory, command, {
+      PROGRAM: program,
+      LOGLOG_ARCHIVE: pathToFileURL(join(directory, 'mnt', 'loglog')).href,
+    });
+    await host.exited;
+    return host.output;
+  };
+  const unmounted = /^CONFIG_INVALID the volume .* may not be mounted.*: (touch .*)\n$/;
+  const refusal = await run('mkdir mnt; start; ls -A mnt');
+  t.match(refusal, unmounted, 'and nothing is written there');
+  t.match(await run('mount -t tmpfs volume mnt; start'), /^opened$/m);
+
+  t.match(await run('rm -r data; LOGLOG_ARCHIVE= start'), /^opened$/m);
+  t.match(await run('start'), unmounted, 'nor does an existing cluster');
+
+  const overlay =
+    'mkdir lower upper work; touch lower/image; mount -t overlay -o lowerdir=lower,upperdir=upper,workdir=work image mnt';
+  const inContainer = await run(`${overlay} || echo unsupported; NODE_ENV=production start`);
+  t.match(inContainer, /^CONFIG_INVALID .* new archive .* is not on a volume/, {
+    skip: inContainer.includes('unsupported'),
+  });
+  t.match(await run(`${unmounted.exec(refusal)?.[1]}; start`), /^opened$/m, 'the advice works');
+});
