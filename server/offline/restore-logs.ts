@@ -9,7 +9,7 @@ import type { Catalogue, LogIdentity } from '../log/catalogue.js';
 import type { LogState } from '../log/log-state.js';
 import { coverageOf, describeMissing } from '../log/machine-coverage.js';
 import { latestState } from './archive-restore.js';
-import { chooseLineage, findLineages } from './archived-lineages.js';
+import { chooseLineage } from './archived-lineages.js';
 import { membersIn } from './backup-origin.js';
 import { enclosingBackup } from './backup-replacement.js';
 import type {
@@ -20,6 +20,7 @@ import type {
   Track,
 } from './log-sources.js';
 import { missingLogReason, sourceAt, storedLogs, untracked, withArchive } from './log-sources.js';
+import { otherOwnerOf } from './log-owners.js';
 import type { StoredLog } from './named-logs.js';
 import {
   checkReplicaOwners,
@@ -262,20 +263,15 @@ class NamedLogsRestore {
     return kept !== undefined;
   }
 
-  /** Clusters can share a location. For a log that the catalogue lacks, only the cluster name tells them apart. */
-  async #isOfOtherCluster({ name, location }: StoredLog): Promise<boolean> {
+  /** For a log that the catalogue lacks. */
+  async #isOfOtherCluster(log: StoredLog): Promise<boolean> {
     const { restored } = this.#progress;
     if (!('sourceLineage' in restored)) return false;
-    const namesAt = (url: string, lineage?: number): Promise<string[]> =>
-      withArchive(this.#environment, url, async (archive) => {
-        const logs = (await findLineages(archive, lineage)).filter((log) => log.hasManifest);
-        return Promise.all(logs.map(async (log) => (await log.manifest()).clusterName));
-      });
-    const [own = ''] = await namesAt(this.#request.source, restored.sourceLineage);
-    const owners = await namesAt(location);
-    if (owners.includes(own)) return false;
-    this.#observer.onWarning?.(`skipping log ${name}, which belongs to cluster ${owners[0]}`);
-    return true;
+    const { source } = this.#request;
+    const owner = await otherOwnerOf(this.#environment, source, restored.sourceLineage, log);
+    if (owner !== undefined)
+      this.#observer.onWarning?.(`skipping log ${log.name}, which belongs to ${owner}`);
+    return owner !== undefined;
   }
 
   async #restore(log: StoredLog, identity: LogIdentity | null): Promise<void> {

@@ -1,9 +1,12 @@
 /** Applications that start on empty disks, while their archive holds the data that they had. */
-import { rename, rm } from 'node:fs/promises';
+import { cp, rename, rm, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { Test } from 'tap';
 import t from 'tap';
+import { quiet } from '../../../common/logger.js';
+import { open } from '../../../index.js';
+import type { Client } from '../../../index.js';
 import { freePorts, HostProcess, until } from '../../support/host-process.js';
 import { loglogProgram } from '../../support/program.js';
 import { S3Proxy } from '../../support/s3-proxy.js';
@@ -109,6 +112,65 @@ t.test('a script without the archive opens the empty disk first', async (t) => {
   await rename(data, `${data}.aside`);
   await follow(t, directory, message);
   t.equal(await run(archiveAt('archive')), 'found: value,order');
+});
+
+async function archiveOf(log: Client) {
+  const [node] = (await log.status()).nodes;
+  return node?.reachable ? node.archive : undefined;
+}
+
+t.test('an added archive is unreadable at the start, and holds another cluster', async (t) => {
+  const directory = await temporaryDirectory(t);
+  const at = (name: string): string => join(directory, name);
+  const archive = pathToFileURL(at('archive')).href;
+  const lost = start(t, directory, { LOGLOG_ARCHIVE: archive, WRITE: '1' });
+  t.equal(await outcomeOf(lost), 'found: value,order');
+  await lost.kill();
+  const options = { directory: at('empty'), handleSignals: false, logger: quiet };
+  await (await open(options)).close();
+
+  await rename(at('archive'), at('away'));
+  await symlink('archive', at('archive'));
+  await using running = await open({ ...options, archive });
+  await rm(at('archive'));
+  await rename(at('away'), at('archive'));
+  const outcome = await until('an upload or a refusal', async () => {
+    const { problem = '', archivedOffset = 0 } = (await archiveOf(running.client)) ?? {};
+    return archivedOffset > 0 ? 'uploaded' : problem.includes('another cluster') && problem;
+  });
+  t.match(outcome, /holds another cluster named loglog.*new prefix/);
+});
+
+t.test('a restore takes no named log of another cluster with the same name', async (t) => {
+  const directory = await temporaryDirectory(t);
+  const at = (name: string): string => join(directory, name);
+  const archiveWith = async (name: string): Promise<number | undefined> => {
+    const archive = pathToFileURL(at(name)).href;
+    const options = { archive, archiveIntervalMs: 1000, handleSignals: false, logger: quiet };
+    await using running = await open({ ...options, directory: at(`data of ${name}`) });
+    const { client } = running;
+    await client.logs.create(name);
+    await client.log(name).append('entry');
+    for (const log of [client.log(name), client]) {
+      const { end } = await log.end();
+      await until('the upload', async () => ((await archiveOf(log))?.archivedOffset ?? 0) >= end);
+    }
+    return (await client.end()).lineage;
+  };
+  const [lineage] = await Promise.all(['own', 'other', 'unlisted'].map(archiveWith));
+  const restore = async (data: string): Promise<[number | string, string]> => {
+    const flags = `--lineage ${lineage} --data ${data} --id n1 --cluster-name loglog`.split(' ');
+    const command = [loglogProgram, 'restore', pathToFileURL(at('own')).href, ...flags];
+    const host = new HostProcess(t, directory, [process.execPath, ...command]);
+    return [await host.exited, host.output];
+  };
+  // Earlier releases let both clusters archive to one location.
+  await cp(at('other'), at('own'), { recursive: true });
+  t.match(await restore('first'), [0, /skipping log other, .* another cluster[^]*named logs: 1/]);
+  await cp(at('unlisted/logs'), at('own/logs'), { recursive: true });
+  const [status, output] = await restore('second');
+  t.not(status, 0);
+  t.match(output, /none of their catalogues lists log unlisted.*--log unlisted/);
 });
 
 t.test('one node with S3', { skip: withoutSeaweed }, async (t) => {
