@@ -2,8 +2,8 @@
 import { canonicalName } from '../../common/stream-names.js';
 import { isLogName } from '../../proto/logs.js';
 
-/** Every client may ask for the status of a node; `observe` adds its metrics. */
-export const rights = ['read', 'append', 'admin', 'observe'] as const;
+/** Every client may ask for the status of a node; `observe` adds its metrics. `delete` concerns only HTTP streams. */
+export const rights = ['read', 'append', 'delete', 'admin', 'observe'] as const;
 export type Right = (typeof rights)[number];
 
 /** At a node. Absent: as much as it can take. */

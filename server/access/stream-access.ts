@@ -17,7 +17,7 @@ export interface StreamRequest {
 const needed: Readonly<Record<StreamRequest['action'], Right>> = {
   create: 'append',
   append: 'append',
-  delete: 'append',
+  delete: 'delete',
   read: 'read',
   list: 'read',
 };
@@ -38,6 +38,8 @@ export function authorizeWith(
       });
       // A listing needs the permission for every name that starts with its prefix.
       const name = action === 'list' ? `${path}*` : path;
+      // A JWT may have the common scope `delete` for another service, so that alone grants nothing.
+      if (action === 'delete') principal.demandNamed('delete a stream', 'append', name);
       const allowed = principal.demandNamed(`${action} a stream`, needed[action], name);
       onAllowed?.(asked, allowed);
       return true;

@@ -81,7 +81,8 @@ export async function demand(
 ): Promise<Permission> {
   const permission = await permissionFor(context, access);
   if (permission) return permission;
-  const reason = neededBy === undefined ? '' : `, which authorize must allow for ${neededBy}`;
+  const reason =
+    neededBy === undefined ? '' : `, which authorize or the access file must allow for ${neededBy}`;
   throw new Rejected(
     'PERMISSION_DENIED',
     `permission denied for action '${access.action}'${reason}`,

@@ -75,6 +75,38 @@ t.test('access rules apply to HTTP/2 and to every spelling of a prefix', async (
   });
 });
 
+t.test('only the permission delete lets a client trim or delete a stream', async (t) => {
+  const file = join(authority.directory, 'deleting.json');
+  const clients = {
+    writer: { rights: ['append', 'read'], streams: ['chats/'] },
+    reader: { rights: ['read', 'delete'], streams: ['chats/'] },
+    moderator: { rights: ['append', 'delete'], streams: ['chats/'] },
+  };
+  await writeFile(file, JSON.stringify({ clients }));
+  const url = await serve(t, `--tls-ca=${tls.ca}`, `--access=${file}`);
+  const as = async (name: string) => connectHttp2(t, url, await authority.client(name));
+  const [writer, reader, moderator] = [
+    await as('writer'),
+    await as('reader'),
+    await as('moderator'),
+  ];
+  await writer('PUT', 'chats/1', text, 'history');
+  const listing = await (await writer('GET', '?prefix=chats/')).body;
+  const [{ nextOffset }] = JSON.parse(listing).streams;
+  const trim = { 'stream-trim-before': String(nextOffset) };
+  for (const refused of [
+    await writer('POST', 'chats/1', trim),
+    await writer('DELETE', 'chats/1'),
+  ]) {
+    t.equal(refused.status, 403);
+    t.match(await refused.body, /action 'delete', which .*the access file must allow/);
+  }
+  t.equal((await reader('DELETE', 'chats/1')).status, 403, 'it needs append too');
+  t.equal(await (await writer('GET', 'chats/1')).body, 'history');
+  t.equal((await moderator('POST', 'chats/1', trim)).status, 204);
+  t.equal((await moderator('DELETE', 'chats/1')).status, 204);
+});
+
 t.test('--streams-origins lists the pages that may use the streams', async (t) => {
   const origin = 'https://app.example';
   const unlisted = connectHttp2(t, await serve(t), tls);

@@ -17,7 +17,7 @@ t.test('a mistake in the access file is named, with its place', async (t) => {
     [client({ rights: 'read' }), /option rights of clients.app must be a list/],
     [
       client({ rights: ['write'] }),
-      /clients.app.rights has the unknown permission 'write'; use read, append, admin, observe/,
+      /clients.app.rights has the unknown permission 'write'; use read, append, delete, admin, observe/,
     ],
     [
       client({ tokens: ['secret'] }),
