@@ -54,14 +54,14 @@ export const keyOptionTypes: {
   watch: { signal, onCaughtUp },
 };
 
-/** For the calls that have ignored a second argument in earlier releases, such as the index that `Array.map` passes. */
+/** For the calls whose only option is `signal`. They ignore the index that `Array.map` passes. */
 export function signalIn(
   call: string,
   options: Pick<KeyOptions, 'signal'> | undefined,
 ): AbortSignal | undefined {
-  const given = options?.signal;
-  if (given !== undefined) checkOptions(call, { signal: given }, { signal });
-  return given;
+  if (options === undefined || typeof options === 'number') return undefined;
+  checkOptions(call, options, { signal });
+  return options.signal;
 }
 
 export function wholeTtlMs({ ttlMs = Infinity }: KeyOptions): number | undefined {

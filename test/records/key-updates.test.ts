@@ -172,6 +172,8 @@ simulated('a signal ends every call', async (t, jobs) => {
   t.same(await inOutage, [...Array(2).fill('DEADLINE none'), ...Array(4).fill('DEADLINE unknown')]);
   t.equal(await keys.get('update'), undefined, 'an aborted update is not started');
   await t.rejects(keys.get('k', { signal: 1 } as never), { message: /must be an AbortSignal/ });
+  await t.rejects(keys.get('k', { ttlMs: 1 } as never), { message: /has no option 'ttlMs'/ });
+  await t.rejects(keys.list('', { limit: 1 } as never).next(), { message: /no option 'limit'/ });
   t.equal((await Promise.all(['set'].map(keys.get.bind(keys) as never))).length, 1);
 });
 
