@@ -201,8 +201,8 @@ async function compareWithArchives(
   if (behind.length === 0) return;
   throw new LogLogError(
     'CHANGE_REJECTED',
-    'the archive has entries of named logs that this node lacks, and nothing was changed; to give them up, add --accept-partial; ' +
-      `to keep them, add it too, and then restore the archive with ${behind.join(', and with ')}`,
+    'the archive of named logs is ahead of this node, and nothing was changed; to give up what only the archive has, add --accept-partial; ' +
+      `to keep that, add it too, and then restore the archive with ${behind.join(', and with ')}`,
   );
 }
 
@@ -285,8 +285,8 @@ async function compareWithArchive(
       : `restore the archive with --log ${name} --lineage ${lineage}`;
   throw new LogLogError(
     'CHANGE_REJECTED',
-    `the archive of ${subjectOf(name)} ends at ${end} and has entries that this node lacks, whose log ends at ${endOffset} and is unchanged` +
-      `; to keep them, ${remedy}; to give them up, add --accept-partial`,
+    `the archive of ${subjectOf(name)} ends at ${end} and is ahead of this node, whose log ends at ${endOffset} and is unchanged` +
+      `; to keep what only the archive has, ${remedy}; to give that up, add --accept-partial`,
   );
 }
 

@@ -88,6 +88,7 @@ t.test('recover changes nothing if the archive is ahead of the survivor', async 
   const before = await site.run(state);
   const { status, stderr } = await site.attempt(recover('n3'));
   t.equal(status, 6);
+  t.match(stderr, 'is ahead of this node', 'also true if the archive has only an empty batch more');
   t.equal(await site.run(state), before);
   t.same(await drill(site, /run '(loglog restore .*)'/.exec(stderr)?.[1] ?? 'false'), entries);
   t.has(await site.attempt(`${recover('n3')} --accept-partial`), { status: 0, stderr: '' });
