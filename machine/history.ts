@@ -1,4 +1,4 @@
-/** Tells a new machine from one that has been used. */
+/** Tells a new machine from one that has been used, if its store has no metadata, or that of an earlier release. */
 import type { Client } from '../client/client.js';
 import type { GapOption, ReadOptions } from '../client/read/reader.js';
 import { withoutGaps } from '../client/read/reader.js';

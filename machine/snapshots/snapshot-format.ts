@@ -14,6 +14,8 @@ export interface Ending {
   readonly version?: number;
   /** Where its `begin` is; absent before LogLog 0.4.0. */
   readonly offset?: number;
+  /** Set if no command precedes the snapshot; absent before LogLog 0.13.0. */
+  readonly isUnused?: true | undefined;
 }
 
 /** All entries of one snapshot have the same. */

@@ -32,6 +32,7 @@ import type { StateStore } from '../store/state-store.js';
 /** What a rebuilt store starts with. */
 export interface Restored {
   readonly version: number;
+  readonly isUnused: true | undefined;
   readonly point: ChainPoint;
   /** The end of the batch that completes the snapshot; undefined if there is none. */
   readonly completedAt: ChainPoint | undefined;
@@ -111,17 +112,19 @@ export class SnapshotRestore {
           throw new LogLogError('HISTORY_CHANGED', 'the cursor has changed during the rebuild');
         if (found === undefined && this.#isLastCopy(from, reading)) break;
         const { version = 1, bytes = 0 } = found?.ending ?? {};
+        const isUnused = found === undefined ? true : found.ending.isUnused;
         const pieces = found === undefined ? nothing() : this.#pieces(found.snapshot, reading);
         const snapshot = { offset: found?.snapshot.offset ?? from, bytes };
         // After a crash, a store that does not name its snapshot would take the cursor for a moved one.
         const metadata = {
           lineage,
           version,
+          isUnused,
           point,
           ...(this.#parts.keepsLastCopy && { snapshot }),
         };
         await store.restore(pieces, found?.snapshot.end ?? from, metadata);
-        return { version, point, completedAt: found?.point, skipped, snapshot };
+        return { version, isUnused, point, completedAt: found?.point, skipped, snapshot };
       } catch (error) {
         const isTrimmed = error instanceof LogLogError && error.code === 'OFFSET_TRIMMED';
         if (!isTrimmed || error === trimmed) throw error;

@@ -15,6 +15,8 @@ export interface StateMetadata {
   readonly doubt?: 'unproven' | 'diverged' | 'ahead' | undefined;
   /** The version of the state: 1 until `Machine.upgrade` raises it. */
   readonly version: number;
+  /** Set while the machine has never had a command. Absent before version 0.13.0. */
+  readonly isUnused?: true | undefined;
   /** The last snapshot in the log, so that a restart does not write another one early. */
   readonly snapshot?: {
     readonly offset: number;

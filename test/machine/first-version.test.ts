@@ -27,6 +27,21 @@ t.test('each migration runs, also if earlier code has opened the machine', async
   t.same([machine.version, migrated], [3, [2, 3]]);
 });
 
+t.test('snapshots without a command leave a machine new, in any store', async (t) => {
+  for (const replica of ['same', 'empty']) {
+    const { run, open } = await counters();
+    for (const name of ['same', 'same', 'second']) {
+      const unused = await open(name);
+      await run(unused.snapshot());
+      await run(unused.close());
+    }
+    const machine = await open(replica, inCents);
+    await run(machine.submit('400'));
+    await run(machine.upgrade());
+    t.equal(machine.store.get('sum'), 400, replica);
+  }
+});
+
 for (const isSnapshot of [false, true])
   t.test(
     `an empty state after ${isSnapshot ? 'a snapshot' : 'a command'} is not new`,
