@@ -3,6 +3,9 @@
 /** Cursors of replicated state. Retention keeps what they have not read, or the state would be lost. */
 export const machineCursors: RegExp = /^machine\//;
 
+/** The cursor of the state machine of the streams. */
+export const streamsCursor = 'machine/streams';
+
 /** The cursor of tiered streams, which refer to entries of the log. It prevents every trim, but no eviction. */
 export const referenceCursors: RegExp = /^archive\/streams$/;
 

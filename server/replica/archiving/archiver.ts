@@ -1,6 +1,6 @@
 /** Runs the archive tasks while this node leads, and reports their progress. */
 import { LogLogError } from '../../../proto/errors.js';
-import type { TrimReply } from '../../../proto/service.js';
+import type { SaveCursorRequest, TrimReply } from '../../../proto/service.js';
 import type { ArchiveStatus } from '../../../proto/node-status.js';
 import type { NodeReport } from '../../peers/peer-messages.js';
 import type { RemovalRequest } from '../space/removal-checks.js';
@@ -8,6 +8,7 @@ import { manualTrim } from '../space/removal-checks.js';
 import type { ArchiveContext } from './archive-context.js';
 import type { ArchivePolicy } from './archive-policy.js';
 import { ArchiveRemoval } from './archive-removal.js';
+import { checkPacksKept } from './packs-cursor.js';
 import { shardAgeProblem } from './shard-ages.js';
 import { UploadSession } from './upload-session.js';
 
@@ -119,6 +120,11 @@ export class Archiver {
     const { store, trimmer } = this.#context;
     trimmer.checkTrim(before);
     return (this.isEnabled ? this.#removal() : trimmer).trim(before, manualTrim(store, before));
+  }
+
+  /** Throws CONDITION_FAILED if this node leads, and the change of the cursor would release data of tiered streams. */
+  checkCursor(request: SaveCursorRequest): void {
+    if (this.#context.driver.leadingTerm !== null) checkPacksKept(this.#context, request);
   }
 
   evict(before: number, request: RemovalRequest): Promise<void> {
