@@ -18,6 +18,7 @@ import { SystemHold } from './directory-hold.js';
 import type { FromOwner, ToOwner } from '../link/link.js';
 import type { Plan, SharedOptions } from './plan.js';
 import { nodeOptionsOf } from './plan.js';
+import { watchFiles } from './security-files.js';
 import { evictingCommand } from './stopped.js';
 import { linkPair } from '../link/port-link.js';
 
@@ -49,6 +50,7 @@ async function openAttachment(settings: DirectorySettings, logger: Logger): Prom
     release: packageVersion,
     hold: new SystemHold(settings.directory),
     connect: () => linkTo(settings.directory),
+    watchFiles: () => watchFiles(settings.options),
     contend(plan) {
       const run = settings.hasThread && canStartWorker(logger) ? inWorker : inThisThread;
       return run({ ...plan, isTemporary: settings.isTemporary === true }, logger);
