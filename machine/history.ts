@@ -1,4 +1,4 @@
-/** Tells a new machine from one that has been used. */
+/** Tells a new machine from one that has been used, if its store has no metadata, or that of an earlier release. */
 import type { Client } from '../client/client.js';
 import { internal } from '../client/internal.js';
 import { asLogLogError } from '../proto/errors.js';
