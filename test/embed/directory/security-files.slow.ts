@@ -59,16 +59,20 @@ async function untilOwner(user: UserProcess): Promise<void> {
 }
 
 t.test('an overlapping deployment applies a changed access file at once', async (t) => {
-  const { open, allow, attempt } = await site(t);
-  const [before, after] = [await allow('1', ['ada', 'bob']), await allow('2', ['ada'])];
+  const { open, allow, attempt, authority } = await site(t);
+  const before = await allow('1', ['ada', 'bob']);
   const web = await open({ access: before });
   const worker = await open({ access: await allow('copy', ['ada', 'bob']) });
   t.equal(await worker.call('owner'), web.pid, 'another path with the same content is no reason');
   t.equal(await attempt('bob'), 'allowed');
 
+  const after = await allow('2', ['ada']);
   const [newWeb, newWorker] = [await open({ access: after }), await open({ access: after })];
   t.same([await attempt('ada'), await attempt('bob')], ['allowed', 'UNAUTHENTICATED']);
   await Promise.all([web, worker].map((user) => user.call('set', 'still served')));
+  await open({ access: before });
+  t.equal(await attempt('bob'), 'UNAUTHENTICATED', 'also after an earlier process has restarted');
+  await authority.nodes('n1');
   await sleep(noticeMs);
   t.equal(await web.call('owner'), newWeb.pid, 'no earlier process takes the directory back');
   t.match(web.log.join(), /files of another process are in effect.*"changed":\["access"\]/);
