@@ -41,7 +41,7 @@ export interface ObjectStore {
    */
   readonly directories?: {
     /** Throws CONFIG_INVALID if a new archive here could be on the local disk in place of its volume. */
-    checkMounted(signal?: AbortSignal): Promise<void>;
+    checkMounted(dataDirectory: string, signal?: AbortSignal): Promise<void>;
     create(prefix: string, signal?: AbortSignal): Promise<void>;
     /** Throws UNAVAILABLE if the directory is missing. */
     check(prefix: string, signal?: AbortSignal): Promise<void>;

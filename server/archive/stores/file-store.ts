@@ -27,7 +27,8 @@ const unlisted = /^\.|^lost\+found$/;
 export class FileStore implements ObjectStore {
   readonly url: string;
   readonly directories: NonNullable<ObjectStore['directories']> = {
-    checkMounted: (signal) => this.#call('list', '', signal, () => checkMounted(this.#root)),
+    checkMounted: (dataDirectory, signal) =>
+      this.#call('list', '', signal, () => checkMounted(this.#root, dataDirectory)),
     create: (prefix, signal) =>
       this.#call('put', prefix, signal, async () => {
         await this.#createRoot();
@@ -132,9 +133,8 @@ export class FileStore implements ObjectStore {
 
   /** The root of a named log is protected by the archive around it, which the nodes of several users may share. */
   async #createRoot(): Promise<void> {
-    if (await isInArchive(this.#root)) return disk.makeDirectory(this.#root);
-    await checkMounted(this.#root);
-    await disk.makeDirectory(this.#root, 'private');
+    if (await isInArchive(this.#root)) await disk.makeDirectory(this.#root);
+    else await disk.makeDirectory(this.#root, 'private');
   }
 
   async #checkDirectory(operation: StoreOperation, prefix: string): Promise<void> {

@@ -21,7 +21,7 @@ const afresh =
  * or if its volume may not be mounted. Throws UNAVAILABLE if the store fails.
  */
 export async function checkNoEarlierCluster(store: ObjectStore, node: NewNode): Promise<void> {
-  const { lineages, damage } = await lineagesNamed(store, node.clusterName);
+  const { lineages, damage } = await lineagesNamed(store, node);
   if (lineages.length > 0)
     throw new LogLogError(
       'CONFIG_INVALID',
@@ -44,7 +44,7 @@ export async function checkNoOtherCluster(
   clusterId: string,
   signal?: AbortSignal,
 ): Promise<void> {
-  const { lineages, clusterIds } = await lineagesNamed(store, node.clusterName, signal);
+  const { lineages, clusterIds } = await lineagesNamed(store, node, signal);
   if (lineages.length === 0 || clusterIds.includes(clusterId)) return;
   throw new LogLogError(
     'CONFIG_INVALID',
@@ -64,10 +64,10 @@ interface Findings {
 
 async function lineagesNamed(
   store: ObjectStore,
-  wanted: string,
+  { clusterName: wanted, directory }: NewNode,
   signal = new AbortController().signal,
 ): Promise<Findings> {
-  await store.directories?.checkMounted(signal);
+  await store.directories?.checkMounted(directory, signal);
   const restorable = (await store.list('', signal)).flatMap(({ name }) => {
     const owner = ObjectNames.of(name);
     return owner?.manifest === name ? [owner] : [];

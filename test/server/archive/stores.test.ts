@@ -14,7 +14,7 @@ import { MemoryObjectStore } from '../../../testing/memory-object-store.js';
 import { seededRandom } from '../../../testing/seeded-random.js';
 import { VirtualClock } from '../../../testing/virtual-clock.js';
 import { fc } from '../../support/seeds.js';
-import { archiveDirectory, temporaryDirectory } from '../../support/temporary.js';
+import { temporaryDirectory } from '../../support/temporary.js';
 import { testContract } from './store-contract.js';
 
 t.test('the memory store meets the contract', async (t) => {
@@ -23,26 +23,12 @@ t.test('the memory store meets the contract', async (t) => {
 });
 
 t.test('the file store meets the contract', async (t) => {
-  const path = join(await archiveDirectory(t), 'new é 100%');
+  const path = join(await temporaryDirectory(t), 'new é 100%');
   await testContract(t, await openStore(pathToFileURL(path).href));
 });
 
-t.test(
-  'no archive begins in or below an empty directory on which nothing is mounted',
-  async (t) => {
-    const mountPoint = await temporaryDirectory(t);
-    const refusal = { code: 'CONFIG_INVALID', message: /may not be mounted/ };
-    for (const path of [mountPoint, join(mountPoint, 'a', 'b')]) {
-      const store = await openStore(pathToFileURL(path).href);
-      await t.rejects(store.put('check', []), refusal);
-      await t.rejects(async () => store.directories?.create(`${'c'.repeat(64)}/1/`), refusal);
-    }
-    t.strictSame(await readdir(mountPoint), []);
-  },
-);
-
 t.test('writers that share a directory publish whole objects and remove leftovers', async (t) => {
-  const path = await archiveDirectory(t);
+  const path = await temporaryDirectory(t);
   const url = pathToFileURL(path).href;
   const [one, other] = [await openStore(url), await openStore(url)];
   const parts = (letter: string): Buffer[] => Array.from({ length: 20 }, () => Buffer.from(letter));
@@ -52,7 +38,7 @@ t.test('writers that share a directory publish whole objects and remove leftover
     await writeFile(join(path, `.unfinished-${name}`), '');
   for (const name of ['.unfinished-abandoned', 'x']) await utimes(join(path, name), 1, 1);
   await t.rejects(one.put('x/y', []), { code: 'UNAVAILABLE', message: /x\/y: E[A-Z]+; check/ });
-  t.same((await readdir(path)).sort(), ['.keep', '.unfinished-active', 'x']);
+  t.same((await readdir(path)).sort(), ['.unfinished-active', 'x']);
   t.same(await one.list(''), [{ name: 'x', size: 20 }]);
 });
 

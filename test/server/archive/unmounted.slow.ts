@@ -23,17 +23,25 @@ t.test('a new cluster does not archive to the disk below its volume', { skip }, 
     const command = ['unshare', '-rm', 'sh', '-ec', `${prelude}; ${script}`, process.execPath];
     const host = new HostProcess(t, directory, command, {
       PROGRAM: program,
+      TMPDIR: join(directory, 'tmp'),
       LOGLOG_ARCHIVE: pathToFileURL(join(directory, 'mnt', 'loglog')).href,
     });
     await host.exited;
     return host.output;
   };
-  const unmounted = /^CONFIG_INVALID the volume .* may not be mounted.*: (touch .*)\n$/;
-  const refusal = await run('mkdir mnt; start; ls -A mnt');
+  const unmounted = /^CONFIG_INVALID the volume .* may not be mounted.*: (mkdir .*)\n$/;
+  const refusal = await run('mkdir mnt tmp; start; ls -A mnt');
   t.match(refusal, unmounted, 'and nothing is written there');
-  t.match(await run('mount -t tmpfs volume mnt; start'), /^opened$/m);
+  t.match(await run('touch mnt/other; start'), unmounted, 'a missing mount point');
+  t.match(await run('mkdir mnt/loglog; touch mnt/loglog/README; start'), unmounted, 'not empty');
+  const onVolume = 'mount -t tmpfs volume mnt; mkdir mnt/loglog; start; rm -r data';
+  t.match(await run(onVolume), /^opened$/m, 'an empty directory on a volume');
+  const inTemporary = 'LOGLOG_ARCHIVE=file://$(mktemp -d) start; rm -r data';
+  t.match(await run(inTemporary), /^opened$/m, 'a temporary directory');
+  const besideData = 'mount -t tmpfs local "$PWD"; cd "$PWD"; start';
+  t.match(await run(besideData), unmounted, 'the volume of the data directory');
 
-  t.match(await run('rm -r data; LOGLOG_ARCHIVE= start'), /^opened$/m);
+  t.match(await run('LOGLOG_ARCHIVE= start'), /^opened$/m);
   t.match(await run('start'), unmounted, 'nor does an existing cluster');
 
   const overlay =
