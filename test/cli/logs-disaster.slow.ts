@@ -9,12 +9,12 @@ import { connect } from '../../index.js';
 import { until } from '../support/embedded-cluster.js';
 import { ProcessCluster } from '../support/process-cluster.js';
 import { atQuickSize } from '../support/sizes.js';
-import { archiveDirectory } from '../support/temporary.js';
+import { temporaryDirectory } from '../support/temporary.js';
 import { Shell } from './shell.js';
 
 const patient = { timeoutMs: 120_000 };
 const timeout = ['--timeout', '2m'];
-const safe = await archiveDirectory(t);
+const safe = await temporaryDirectory(t);
 const backup = join(safe, 'backup');
 const archive = pathToFileURL(join(safe, 'archive')).href;
 const offline = new Shell();

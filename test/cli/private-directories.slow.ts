@@ -1,7 +1,7 @@
 /** Other users cannot enter a new top directory, and Git ignores it. */
 import { execFileSync, spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { mkdir, readdir, stat, writeFile } from 'node:fs/promises';
+import { mkdir, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { Test } from 'tap';
@@ -76,7 +76,6 @@ t.test('the directories of an application, and all their copies', async (t) => {
 
 t.test('existing directories keep their mode, and what is inside them stays shared', async (t) => {
   for (const name of ['shared', 'shared-archive']) await mkdir(at(name), { mode: 0o750 });
-  await writeFile(at('shared-archive/.keep'), '');
   await runApplication('shared', 'shared-archive', 'shared/sum');
   for (const path of ['shared', 'shared-archive']) {
     t.equal(await modeOf(path), 0o750);

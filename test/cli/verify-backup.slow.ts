@@ -6,10 +6,10 @@ import t from 'tap';
 import { verifyDirectory } from '../../index.js';
 import { untilArchived } from '../server/archive/archive-processes.js';
 import { EmbeddedCluster } from '../support/embedded-cluster.js';
-import { archiveDirectory } from '../support/temporary.js';
+import { temporaryDirectory } from '../support/temporary.js';
 import { linesOf, Shell } from './shell.js';
 
-const root = await archiveDirectory(t);
+const root = await temporaryDirectory(t);
 const [backup, archive] = [join(root, 'backup'), join(root, 'archive')];
 const url = pathToFileURL(archive).href;
 const cluster = await EmbeddedCluster.start(t, 1, { archive: url, archiveIntervalMs: 1000 });

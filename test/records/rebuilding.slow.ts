@@ -11,7 +11,7 @@ import type { OpenOptions } from '../../index.js';
 import { until } from '../support/embedded-cluster.js';
 import { freeBasePort } from '../support/ports.js';
 import { atQuickSize } from '../support/sizes.js';
-import { archiveDirectory, temporaryDirectory } from '../support/temporary.js';
+import { temporaryDirectory } from '../support/temporary.js';
 import type { Application } from './application.js';
 import { application } from './application.js';
 import { addBacklog, backlogOf, churnUntilReclaimed, nextFence } from './backlog.js';
@@ -62,7 +62,7 @@ t.test(
   'deleted job stores are rebuilt after segments were evicted',
   { skip: atQuickSize },
   async (t) => {
-    const archive = pathToFileURL(await archiveDirectory(t)).href;
+    const archive = pathToFileURL(await temporaryDirectory(t)).href;
     const { plans, start, instances } = await startThree(t, { archive, archiveIntervalMs: 1000 });
     const [first, , third] = instances;
     const queue = first.queue();

@@ -12,7 +12,7 @@ import { requestHandler } from '../../streams/http/http.js';
 import { HttpMemory } from '../../streams/http/http-memory.js';
 import { StreamService } from '../../streams/service/stream-service.js';
 import { EmbeddedCluster } from '../support/embedded-cluster.js';
-import { archiveDirectory, temporaryDirectory } from '../support/temporary.js';
+import { temporaryDirectory } from '../support/temporary.js';
 import { settings } from './tiered-cluster.js';
 
 export interface StreamsServer {
@@ -62,7 +62,7 @@ export async function serveStreams(
 export async function serveTieredStreams(
   t: Pick<Test, 'teardown'>,
 ): Promise<{ url: string; gateway: Gateway }> {
-  const archive = pathToFileURL(await archiveDirectory(t)).href;
+  const archive = pathToFileURL(await temporaryDirectory(t)).href;
   const limits = { segmentBytesMax: 2 ** 18, retainBytes: 2 ** 18 };
   const node = (await EmbeddedCluster.start(t, 1, { archive, ...limits })).node('n1');
   await Streams.enableTiering(node);

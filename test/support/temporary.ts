@@ -1,4 +1,4 @@
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Test } from 'tap';
@@ -13,12 +13,5 @@ export async function temporaryDirectory(
     await stop();
     await rm(directory, { recursive: true, force: true });
   });
-  return directory;
-}
-
-/** An empty directory could be the mount point of a missing volume, so no file archive begins in one. */
-export async function archiveDirectory(t: Pick<Test, 'teardown'>): Promise<string> {
-  const directory = await temporaryDirectory(t);
-  await writeFile(join(directory, '.keep'), '');
   return directory;
 }

@@ -80,7 +80,6 @@ t.test("a store's large values", async (t) => {
 
 t.test('an archive in a directory', async (t) => {
   const { directory, wasSynced } = await underYarn(t);
-  fs.writeFileSync(join(directory, '.keep'), '');
   const store = new FileStore('file:///archive', directory);
   await store.put('first', parts);
   await store.copy('first', 'second');
