@@ -1,7 +1,8 @@
 /** Reads and changes the catalogue of named logs. Every function takes the view of the default log. */
 import { assert, LogLogError } from '../proto/errors.js';
 import type { ChangeLogsReply, ListLogsReply, LogChange, LogInfo } from '../proto/logs.js';
-import { checkLogName } from '../proto/logs.js';
+import { machineLogName } from '../proto/machine-log.js';
+import { allLogs, checkLogName } from '../proto/logs.js';
 import { explained, reasonOf, sleep } from '../common/call-scope.js';
 import type { Route } from './calls.js';
 import { ask } from './calls.js';
@@ -69,7 +70,7 @@ export async function findLog(
   signal: AbortSignal,
 ): Promise<LogInfo> {
   checkLogName(name);
-  const { logs } = await listLogs(root, { type: 'leader' }, signal);
+  const logs = allLogs(await listLogs(root, { type: 'leader' }, signal));
   const log = logs.find((each) => each.name === name);
   if (log === undefined) throw unknownLog(name);
   return log;
@@ -82,6 +83,11 @@ export async function createLog(
   signal: AbortSignal,
 ): Promise<LogInfo> {
   checkLogName(creation.name);
+  if (creation.name === machineLogName)
+    throw new LogLogError(
+      'INVALID_ARGUMENT',
+      `log ${machineLogName} is created by the first state machine; choose another name`,
+    );
   const create = (): Promise<LogInfo> => changeLog(root, { type: 'create', ...creation }, signal);
   return waitWhile('creating', root, await create(), create, signal);
 }

@@ -3,6 +3,7 @@ import type { OptionTypes } from '../common/option-types.js';
 import { checkOptions, optionTypes, shown } from '../common/option-types.js';
 import { LogLogError } from '../proto/errors.js';
 import type { ListLogsReply, LogInfo, LogRetention } from '../proto/logs.js';
+import { allLogs } from '../proto/logs.js';
 import type { CallOptions, Within } from '../common/call-scope.js';
 import { callOptionTypes, timeoutMsMax } from '../common/call-scope.js';
 import type { Route } from './calls.js';
@@ -181,8 +182,9 @@ export class Logs {
   async adopt(key: string, options: AdoptLogOptions = {}): Promise<LogInfo> {
     checkOptions('adopt', options, { replace: optionTypes.flag, ...moveTypes });
     const log = await this.#untilMoved('adopting the log', options, async (signal) => {
-      const { logs, unregistered } = await listLogs(this.#root, { type: 'leader' }, signal);
-      const replica = [...logs, ...unregistered].find((each) => each.key === key);
+      const list = await listLogs(this.#root, { type: 'leader' }, signal);
+      const logs = allLogs(list);
+      const replica = [...logs, ...list.unregistered].find((each) => each.key === key);
       if (replica === undefined) {
         const message = `no running node has a replica with the key ${shown(key)}; see 'loglog logs list'`;
         throw new LogLogError('UNKNOWN_LOG', message);

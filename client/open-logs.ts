@@ -1,6 +1,7 @@
 /** The clients of named logs that share the connections of one client of the default log. */
 import { checkLogName } from '../proto/logs.js';
 import type { ClusterView } from './cluster/cluster-view.js';
+import { ReservedLog } from './machine-log.js';
 import { NamedLogView } from './cluster/named-log-view.js';
 
 interface OpenLog<LogClient> {
@@ -11,12 +12,14 @@ interface OpenLog<LogClient> {
 
 export class OpenLogs<LogClient> {
   readonly root: ClusterView;
+  readonly reserved: ReservedLog;
   readonly #create: (view: ClusterView) => LogClient;
   readonly #open = new Map<LogClient, OpenLog<LogClient>>();
   readonly #byName = new Map<string, LogClient>();
 
   constructor(root: ClusterView, create: (view: ClusterView) => LogClient) {
     this.root = root;
+    this.reserved = new ReservedLog(root);
     this.#create = create;
   }
 
@@ -33,7 +36,11 @@ export class OpenLogs<LogClient> {
 
   open(name: string): LogClient {
     checkLogName(name);
-    const view = new NamedLogView(this.root, name);
+    return this.add(new NamedLogView(this.root, name));
+  }
+
+  add(view: NamedLogView): LogClient {
+    const { name } = view;
     const log = { name, view, client: this.#create(view) };
     this.#open.set(log.client, log);
     // Clients of unknown and deleted logs hold no connections, and must not accumulate here.

@@ -19,17 +19,10 @@ export const quiet: Logger = { debug() {}, info() {}, warn() {}, error() {} };
  * - `waiting`: the start cannot complete yet. `started`: it is complete.
  * - `waitingForStart`: like `waiting`, but only because other nodes have not been started yet.
  * - `workerFailure`: a failure in a consumer group, whose worker limits the rate of these messages.
- * - `applicationEntry`: an entry of the application stops reclaiming.
  * - `unreadableArchive`: reads of the archive keep failing. The field `reason` has the last error.
  */
 export type MessageKind =
-  | 'routine'
-  | 'waiting'
-  | 'waitingForStart'
-  | 'started'
-  | 'workerFailure'
-  | 'applicationEntry'
-  | 'unreadableArchive';
+  'routine' | 'waiting' | 'waitingForStart' | 'started' | 'workerFailure' | 'unreadableArchive';
 
 /** The property is not enumerable, so that no logger prints it. Code that copies fields must pass the kind on. */
 export function withKind(kind: MessageKind | undefined, fields: object): object {

@@ -21,13 +21,17 @@ import {
   advisoryMagic,
   fieldsBytes,
   machineNameBytesMax,
+  movedKind,
   magic,
   sessionBytes,
   startsWith,
 } from '../proto/machine-entries.js';
 import { ownedCopy } from '../proto/owned-bytes.js';
 
-/** `begin`, `piece` and `end` make a snapshot. `skip` has an offset and `upgrade` a version, as decimal text. */
+/**
+ * `begin`, `piece` and `end` make a snapshot. `skip` has an offset and `upgrade` a version, as decimal text. The next index is
+ * `movedKind`, which has no effect.
+ */
 const kinds = [
   'command',
   'begin',
@@ -141,7 +145,7 @@ export class CommandCodec {
     if (!startsWith(entry, this.#start)) {
       return startsWith(entry, this.#advisoryStart) ? advisoryKinds[index] : undefined;
     }
-    if (index < kinds.length) return kinds[index];
+    if (index < kinds.length || index === movedKind) return kinds[index];
     const message = 'a later version of LogLog has written to this machine; upgrade this replica';
     throw new LogLogError('FORMAT_UNKNOWN', message);
   }

@@ -17,6 +17,7 @@ export const batchKinds = {
   logs: 9,
   space: 10,
   roll: 11,
+  role: 12,
 } as const;
 
 export const batchMagic: number = Buffer.from('LLog', 'latin1').readUInt32LE(0);

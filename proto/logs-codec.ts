@@ -25,10 +25,19 @@ const logFromWire = (log: Wire.LogInfo): LogInfo => ({
 const wireList = message('ListLogsResponse');
 
 export const listLogsReply: Codec<ListLogsReply> = {
-  encode: (reply) => wireList.encode({ ...reply, logs: reply.logs.map(logToWire) }),
+  encode: ({ logs, machines, ...reply }) =>
+    wireList.encode({
+      ...reply,
+      logs: logs.map(logToWire),
+      machines: machines && logToWire(machines),
+    }),
   decode(bytes) {
-    const reply = wireList.decode(bytes);
-    return { ...reply, logs: reply.logs.map(logFromWire) };
+    const { logs, machines, ...reply } = wireList.decode(bytes);
+    return {
+      ...reply,
+      logs: logs.map(logFromWire),
+      ...(machines && { machines: logFromWire(machines) }),
+    };
   },
 };
 

@@ -1,6 +1,6 @@
 /**
- * The header of the entries that state machines write; machine/command.ts has the full layout. It is all that a node
- * reads of an entry, and only to make sure that it never reclaims an application's own.
+ * The header of the entries that state machines write; machine/command.ts has the full layout. Nodes and readers look for it
+ * only in the part of a log that a release before 0.13.0 has written, where such records lie between entries.
  */
 import { isUtf8 } from 'node:buffer';
 
@@ -30,4 +30,21 @@ export function machineNameIn(entry: Buffer): string | undefined {
 export function startsWith(bytes: Buffer, prefix: Buffer, from = 0): boolean {
   for (let at = 0; at < prefix.length; at += 1) if (bytes[from + at] !== prefix[at]) return false;
   return true;
+}
+
+/** The kind of the last record of a machine in a log that it leaves. Releases before 0.13.0 stop at it, as at any unknown kind. */
+export const movedKind = 8;
+
+export function movedRecord(machine: string): Buffer {
+  const name = Buffer.from(machine);
+  const fields = Buffer.alloc(fieldsBytes).fill(movedKind, 0, 1);
+  return Buffer.concat([magic, Buffer.of(name.length), name, fields]);
+}
+
+/** Whether an earlier release has written this for a machine. `recordsEnd` is that of the entry's page. */
+export function isOldRecord(
+  entry: { readonly offset: number; readonly data: Buffer },
+  recordsEnd = 0,
+): boolean {
+  return entry.offset < recordsEnd && machineNameIn(entry.data) !== undefined;
 }

@@ -109,8 +109,7 @@ async function tail(
   // A write fails after the loop has begun to wait for the next entry, which may never come.
   const signal = AbortSignal.any([deadline, output.ended, ...(interrupted ? [interrupted] : [])]);
   const from = (since ?? last) === undefined ? options.from : undefined;
-  const records = options.records === 'hide' ? 'hide' : 'raw';
-  const range: ReadOptions = { from, since, last, cursor, limit, lineage, follow, node, records };
+  const range: ReadOptions = { from, since, last, cursor, limit, lineage, follow, node };
   try {
     for await (const entry of client.read({ ...range, signal })) {
       const parts = partsOf(entry, options);

@@ -121,6 +121,11 @@ export class ClusterView {
     return this.#closing.signal;
   }
 
+  /** Whether this is the view of a state machine, whose writes are marked. */
+  get isMachine(): boolean {
+    return false;
+  }
+
   /** The node to read from whenever it is healthy. */
   get preferredNode(): string | undefined {
     return undefined;

@@ -4,6 +4,7 @@
  */
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
 import type { LogInfo } from '../../proto/logs.js';
+import { allLogs } from '../../proto/logs.js';
 import type { NodeStatus } from '../../proto/node-status.js';
 import { closedError, Scope, sleep, untilAborted } from '../../common/call-scope.js';
 import { deletedLog, listLogs, unknownLog } from '../catalogue.js';
@@ -11,16 +12,22 @@ import { ClusterView } from './cluster-view.js';
 import { attemptMs, checkMs, inTicks } from '../timing.js';
 
 export class NamedLogView extends ClusterView {
+  readonly name: string;
   readonly #root: ClusterView;
-  readonly #name: string;
+  readonly #isMachine: boolean;
   #isLocating = false;
   #lookupProblem = 'no reply';
 
   /** `root` is the view of the default log. */
-  constructor(root: ClusterView, name: string) {
+  constructor(root: ClusterView, name: string, isMachine = false) {
     super(root.environment, [], undefined, root);
     this.#root = root;
-    this.#name = name;
+    this.name = name;
+    this.#isMachine = isMachine;
+  }
+
+  override get isMachine(): boolean {
+    return this.#isMachine;
   }
 
   override refresh(): void {
@@ -47,7 +54,7 @@ export class NamedLogView extends ClusterView {
     const areReplicas = (nodes: typeof asked): boolean =>
       nodes.every(({ id }) => log?.replicas.some(({ node }) => node === id));
     if (log === undefined || areReplicas(asked)) return false;
-    this.#follow(log);
+    this.follow(log);
     const isCurrent = (): boolean => areReplicas(this.members);
     if (!isCurrent()) await this.until(isCurrent, attemptMs, signal);
     return true;
@@ -55,25 +62,42 @@ export class NamedLogView extends ClusterView {
 
   override describeFailures(): string {
     if (this.clusterId !== undefined) return super.describeFailures();
-    return `cannot find log ${this.#name}: ${this.#lookupProblem}`;
+    return `cannot find log ${this.name}: ${this.#lookupProblem}`;
   }
 
   override noLeader(): LogLogError | undefined {
-    if (this.members.length > 0) return super.noLeader(`log ${this.#name}`);
+    if (this.members.length > 0) return super.noLeader(`log ${this.name}`);
     return new LogLogError('UNAVAILABLE', this.describeFailures());
   }
 
   override checkMember(id: string): void {
-    super.checkMember(id, `log ${this.#name}`);
+    super.checkMember(id, `log ${this.name}`);
   }
 
   override noteError({ code }: LogLogError): void {
-    if (code === 'UNKNOWN_LOG') this.#end(deletedLog(this.#name));
+    if (code === 'UNKNOWN_LOG') this.#end(deletedLog(this.name));
+  }
+
+  /** Connects to the replicas that the catalogue lists. */
+  follow(log: LogInfo | undefined): void {
+    if (log?.id === undefined) return;
+    this.reseed(
+      log.id,
+      log.replicas.flatMap(({ node, address }) => this.addressOf(node, address) ?? []),
+    );
+  }
+
+  /** Connects to the log that another view has found. */
+  copy({ clusterId, members }: ClusterView): void {
+    this.reseed(
+      clusterId,
+      members.flatMap(({ address }) => address ?? []),
+    );
   }
 
   /** Ends the view if the name no longer belongs to its log. */
   noteBinding(id: string | undefined): void {
-    if (this.clusterId !== undefined && this.clusterId !== id) this.#end(deletedLog(this.#name));
+    if (this.clusterId !== undefined && this.clusterId !== id) this.#end(deletedLog(this.name));
   }
 
   /** Prefers an address that works for the default log, such as a forwarded port or the local node. */
@@ -101,7 +125,7 @@ export class NamedLogView extends ClusterView {
     if (this.#isLocating || this.closing.aborted) return;
     this.#isLocating = true;
     try {
-      if (this.clusterId === undefined) this.#follow(await this.#resolve());
+      if (this.clusterId === undefined) this.follow(await this.#resolve());
       else await this.#relocate();
     } catch (error) {
       // The log may be created, or the permission granted, before the next call.
@@ -114,8 +138,8 @@ export class NamedLogView extends ClusterView {
   /** An outdated list may lack the name or give it to a deleted log, so it is only the second choice. */
   async #resolve(): Promise<LogInfo | undefined> {
     const current = await this.#list('leader');
-    const log = (current ?? (await this.#list('any')))?.find(({ name }) => name === this.#name);
-    if (current !== undefined && log === undefined) throw unknownLog(this.#name);
+    const log = (current ?? (await this.#list('any')))?.find(({ name }) => name === this.name);
+    if (current !== undefined && log === undefined) throw unknownLog(this.name);
     if (log !== undefined && log.id === undefined)
       this.#lookupProblem = 'it is still being created';
     return log;
@@ -125,7 +149,7 @@ export class NamedLogView extends ClusterView {
     // The nodes may have new addresses, and some node knows if the log was deleted.
     this.#root.refresh();
     const log = (await this.#list('any'))?.find(({ id }) => id === this.clusterId);
-    if (log !== undefined) this.#follow(log);
+    if (log !== undefined) this.follow(log);
     else
       this.reseed(
         this.clusterId,
@@ -134,21 +158,13 @@ export class NamedLogView extends ClusterView {
     await sleep(this.environment.clock, checkMs, this.closing);
   }
 
-  #follow(log: LogInfo | undefined): void {
-    if (log?.id === undefined) return;
-    this.reseed(
-      log.id,
-      log.replicas.flatMap(({ node, address }) => this.addressOf(node, address) ?? []),
-    );
-  }
-
   /** Undefined after a timeout, as without a quorum of the default log. */
   async #list(type: 'leader' | 'any'): Promise<readonly LogInfo[] | undefined> {
     if (this.#root.closing.aborted) throw closedError();
     const limits = inTicks(attemptMs);
     const scope = new Scope(this.environment.clock, 'listing the logs', limits, this.closing);
     try {
-      return (await listLogs(this.#root, { type }, scope.signal)).logs;
+      return allLogs(await listLogs(this.#root, { type }, scope.signal));
     } catch (error) {
       const failure = asLogLogError(error);
       if (failure.retry === 'no') throw failure;

@@ -14,15 +14,21 @@ import type { ClusterView } from '../cluster/cluster-view.js';
 import { internal } from '../internal.js';
 import { stallMsMax } from '../timing.js';
 
+/** Resolves with the log that stores a cursor; undefined if that does not exist, and is not to be created. */
+export type FindLog = (
+  creates: boolean,
+  signal: AbortSignal,
+) => ClusterView | Promise<ClusterView | undefined>;
+
 /** A consumer's named position in the log, as returned by `client.cursor`. It is replicated with the log. */
 export class Cursor {
   /** The name that was passed to `client.cursor`. */
   readonly name: string;
-  readonly #cluster: ClusterView;
+  readonly #findLog: FindLog;
   readonly #within: Within;
 
-  constructor(cluster: ClusterView, name: string, within: Within) {
-    this.#cluster = cluster;
+  constructor(findLog: FindLog, name: string, within: Within) {
+    this.#findLog = findLog;
     this.name = name;
     this.#within = within;
   }
@@ -37,9 +43,10 @@ export class Cursor {
    */
   async position(options: CallOptions = {}): Promise<number | undefined> {
     checkOptions('position', options, callOptionTypes);
-    const cursors = await this.#within('reading the cursor', options, (signal) =>
-      readCursors(this.#cluster, signal),
-    );
+    const cursors = await this.#within('reading the cursor', options, async (signal) => {
+      const log = await this.#findLog(false, signal);
+      return log === undefined ? [] : readCursors(log, signal);
+    });
     return cursors.find(({ name }) => name === this.name)?.offset;
   }
 
@@ -86,9 +93,10 @@ export class Cursor {
     conditions: CursorConditions = {},
   ): Promise<void> {
     const cursor = { ...conditions, name: this.name, ...(offset !== undefined && { offset }) };
-    await this.#within('saving the cursor', options, (signal) =>
-      saveCursor(this.#cluster, cursor, signal),
-    );
+    await this.#within('saving the cursor', options, async (signal) => {
+      const log = await this.#findLog(offset !== undefined, signal);
+      if (log !== undefined) await saveCursor(log, cursor, signal);
+    });
   }
 }
 
@@ -111,11 +119,18 @@ export async function readCursors(
   signal: AbortSignal,
   request: ReadCursorsRequest = {},
 ): Promise<ReadCursorsReply['cursors']> {
-  const { cursors } = await ask(cluster, signal, {
+  return (await readCursorsReply(cluster, signal, request)).cursors;
+}
+
+export function readCursorsReply(
+  cluster: ClusterView,
+  signal: AbortSignal,
+  request: ReadCursorsRequest = {},
+): Promise<ReadCursorsReply> {
+  return ask(cluster, signal, {
     what: 'reading the cursors',
     route: { type: 'any' },
     attemptTimeoutMs: stallMsMax,
     ask: (service, attempt) => service.readCursors({ ...request, ...cluster.identity() }, attempt),
   });
-  return cursors;
 }

@@ -2,11 +2,11 @@
 import type { Batch } from '../../proto/batch.js';
 import { batchEnd, pointAfter } from '../../proto/batch.js';
 import type { ChainPoint } from '../../proto/chain-point.js';
-import type { Entry } from '../../proto/entries.js';
 import { entriesOf } from '../../proto/entries.js';
 import { asLogLogError } from '../../proto/errors.js';
 import type { LogBounds, ReadableEnd, Route } from '../calls.js';
 import type { ClusterView } from '../cluster/cluster-view.js';
+import { isOldRecord } from '../../proto/machine-entries.js';
 import { HistoryGuard } from './history-guard.js';
 import { readPage, verifyPage } from './pages.js';
 
@@ -33,6 +33,8 @@ export class LogSearch {
   readonly #dataEnd: number;
   /** The start of the log, as far as the requests have revealed it. */
   #firstOffset = 0;
+  /** See `Page.recordsEnd`. */
+  #recordsEnd = 0;
 
   constructor(parts: LogSearchParts) {
     const { lineage, dataEnd, end } = parts.known;
@@ -59,8 +61,8 @@ export class LogSearch {
     return low;
   }
 
-  /** Returns the offset of the first of the last `count` counted entries before `to`, or the start of the log. */
-  async last(count: number, to: number, isCounted: (entry: Entry) => boolean): Promise<number> {
+  /** Returns the offset of the first of the last `count` entries before `to`, or the start of the log. */
+  async last(count: number, to: number): Promise<number> {
     let missing = count;
     let before = Math.min(to, this.#dataEnd);
     let stepBytes = stepBytesMin;
@@ -68,7 +70,9 @@ export class LogSearch {
       const batches = await this.#batchesBetween(before - stepBytes, before);
       for (const batch of batches.toReversed()) {
         const entries = batch.header.kind === 'data' ? [...entriesOf(batch)] : [];
-        const counted = entries.filter((entry) => entry.offset < to && isCounted(entry));
+        const counted = entries.filter(
+          (entry) => entry.offset < to && !isOldRecord(entry, this.#recordsEnd),
+        );
         const found = counted.at(-missing);
         if (found !== undefined) return found.offset;
         missing -= counted.length;
@@ -105,6 +109,7 @@ export class LogSearch {
       for (;;) {
         const page = await readPage(cluster, bounds, request, route, signal);
         this.#history.checkRequired(page.lineage, offset);
+        this.#recordsEnd = Math.max(this.#recordsEnd, page.recordsEnd ?? 0);
         if (page.batches.length > 0) return verifyPage(page, offset);
       }
     } catch (error) {

@@ -34,11 +34,6 @@ export interface ReadOptions {
   readonly to?: number | undefined;
   /** Stops after this many entries; unlimited by default. */
   readonly limit?: number | undefined;
-  /**
-   * `hide` skips the records that streams, keys, jobs and state machines keep in the log. Skipped records do not count
-   * toward `limit` or `last`. The default, `raw`, returns every entry.
-   */
-  readonly records?: 'raw' | 'hide' | undefined;
   /** Waits for new entries indefinitely. By default, reading stops at the current end of the log. */
   readonly follow?: boolean | undefined;
   /** The ID of the only node to read from. By default, the reader uses any node, and fails over to another. */
@@ -70,7 +65,6 @@ const readOptionTypes: OptionTypes<ReadOptions> = {
   lineage: { ...optionTypes.offset, code: 'INVALID_ARGUMENT' },
   to: optionTypes.endOffset,
   limit: optionTypes.limit,
-  records: { what: "'raw' or 'hide'", accepts: (value) => value === 'raw' || value === 'hide' },
   follow: optionTypes.flag,
   node: optionTypes.text,
   pageBytes: optionTypes.limit,
@@ -80,6 +74,11 @@ const readOptionTypes: OptionTypes<ReadOptions> = {
 };
 
 export function checkReadOptions(options: ReadOptions): void {
+  if ('records' in options && options.records !== undefined) {
+    const message =
+      "read has no option records; remove it: a log returns only what was appended to it, and client.log('_machines') has the records of state machines";
+    throw new LogLogError('INVALID_ARGUMENT', message);
+  }
   checkOptions('read', options, readOptionTypes);
   const starts = (['from', 'since', 'last'] as const).filter((name) => options[name] !== undefined);
   if (starts.length > 1) {

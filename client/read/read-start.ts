@@ -1,7 +1,5 @@
 /** Turns the options `from`, `since`, `last` and `cursor` into the offset at which a read begins. */
-import type { Entry } from '../../proto/entries.js';
 import { LogLogError } from '../../proto/errors.js';
-import { machineNameIn } from '../../proto/machine-entries.js';
 import { coversGap } from '../../proto/space.js';
 import type { LogBounds, ReadableEnd } from '../calls.js';
 import { routeTo } from '../calls.js';
@@ -108,10 +106,8 @@ function searchIn(context: ReadContext, { node }: ReadOptions, known: ReadableEn
 }
 
 function find({ cluster }: ReadContext, search: LogSearch, options: ReadOptions): Promise<number> {
-  const { since, last, to = Infinity, records } = options;
+  const { since, last, to = Infinity } = options;
   if (last === undefined) return search.since(timeOf(since, cluster.environment.clock.wallMs()));
   if (last === Infinity) return search.start();
-  const isCounted = ({ data }: Entry): boolean =>
-    records !== 'hide' || machineNameIn(data) === undefined;
-  return search.last(last, to, isCounted);
+  return search.last(last, to);
 }

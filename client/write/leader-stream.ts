@@ -125,7 +125,12 @@ export class LeaderStream {
         if (this.#stream === stream) this.#onClose(error);
       },
     };
-    const hello = { versions: protocolVersions, ...this.#cluster.identity() };
+    const { isMachine } = this.#cluster;
+    const hello = {
+      versions: protocolVersions,
+      ...this.#cluster.identity(),
+      ...(isMachine && { isMachine }),
+    };
     const stream = service.write({ ...hello, ...this.#handlers.hello() }, handlers);
     this.#stream = stream;
   }

@@ -1,5 +1,6 @@
 /** What a client may do at a node. */
 import { canonicalName } from '../../common/stream-names.js';
+import { machineLogName } from '../../proto/machine-log.js';
 import { isLogName } from '../../proto/logs.js';
 
 /** Every client may ask for the status of a node; `observe` adds its metrics. `delete` concerns only HTTP streams. */
@@ -49,12 +50,19 @@ export function isRight(value: unknown): value is Right {
 /** Stands for the default log. No named log starts with an underscore. */
 export const defaultLog = '_default';
 
+/** The name under which rules grant a log. The reserved log has the permissions of the default log. */
+export function permissionName(log: string): string {
+  return log === machineLogName ? defaultLog : log;
+}
+
 export const everyLog = '*';
 
 /** An empty name is invalid, so that a missing value in a template does not grant every log. */
 export function isLogPattern(value: unknown): value is string {
   if (value === defaultLog || value === everyLog) return true;
-  return typeof value === 'string' && isLogName(value.replace(/[$*]$/, ''));
+  return (
+    typeof value === 'string' && !value.startsWith('_') && isLogName(value.replace(/[$*]$/, ''))
+  );
 }
 
 /** The end of a denial, for an operator who took a name for a prefix. */

@@ -23,7 +23,7 @@ import type {
   UploadStream,
 } from '../../proto/service.js';
 import type { Access } from './access.js';
-import { coversLog, defaultLog } from './client-rules.js';
+import { permissionName, coversLog, defaultLog } from './client-rules.js';
 import { guardCatalogue } from './guarded-catalogue.js';
 import type { Allowed, Principal } from './principal.js';
 
@@ -222,7 +222,7 @@ class GuardedService {
   #logOf(call: string, { clusterId }: Addressed): string {
     if (this.#service.isDefault(clusterId)) return defaultLog;
     const name = this.#service.nameOf(clusterId);
-    if (name !== undefined) return name;
+    if (name !== undefined) return permissionName(name);
     // A denial would be final for the client, but this node may only lag behind the catalogue.
     if (this.#principal.demand(call).rules.logs === undefined) return defaultLog;
     throw new LogLogError(

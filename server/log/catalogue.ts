@@ -2,6 +2,7 @@
 import { checkEntries, encodeEntries } from '../../proto/entries.js';
 import { assert } from '../../proto/errors.js';
 import { entryLengthBytes } from '../../proto/limits.js';
+import { logIdOf, machineLogName } from '../../proto/machine-log.js';
 import type { LogRetention } from '../../proto/logs.js';
 import { asCount, asFields, asList, asText, malformed } from '../disk/json-file.js';
 import type { NodeId } from '../raft/types.js';
@@ -44,6 +45,10 @@ export interface LogRecord {
   readonly holders: readonly NodeId[];
   readonly retention: LogRetention;
   readonly owner?: string;
+  /** Only in the reserved log: the members that do not vote, sorted. They are holders too. */
+  readonly learners?: readonly NodeId[];
+  /** The key of the named log whose machines this one has received. */
+  readonly source?: string;
 }
 
 export type LiveRecord = LogRecord & { readonly state: (typeof liveStates)[number] };
@@ -75,8 +80,22 @@ export function findRecord(catalogue: Catalogue, key: string): LogRecord | undef
   return catalogue.find((record) => record.key === key);
 }
 
+export function findByName(catalogue: Catalogue, name: string): LiveRecord | undefined {
+  return catalogue.filter(isLive).find((record) => record.name === name);
+}
+
 export function heldBy(catalogue: Catalogue, node: NodeId): LiveRecord[] {
   return catalogue.filter(isLive).filter(({ holders }) => holders.includes(node));
+}
+
+/** Without the reserved log, which no operator places and no limit counts. */
+export function namedLogsIn(catalogue: Catalogue): LiveRecord[] {
+  return catalogue.filter(isLive).filter(({ name }) => name !== machineLogName);
+}
+
+/** The ID by which requests select the log; undefined until it has been bootstrapped. */
+export function idOf({ name, identity }: LogRecord): string | undefined {
+  return identity === null ? undefined : logIdOf(name, identity.clusterId);
 }
 
 /** One entry of JSON. */
@@ -121,6 +140,8 @@ export function recordFromJson(value: unknown): LogRecord {
     holders: nodesFromJson(fields['holders']),
     retention: Object.fromEntries(retention.map(([name, limit]) => [name, asCount(limit, name)])),
     ...(fields['owner'] !== undefined && { owner: text('owner') }),
+    ...(fields['learners'] !== undefined && { learners: nodesFromJson(fields['learners']) }),
+    ...(fields['source'] !== undefined && { source: text('source') }),
   };
 }
 

@@ -24,6 +24,8 @@ import type { Place } from './scan.js';
 import type { Trim } from './trim.js';
 import { trimFromJson, trimIn } from './trim.js';
 import { asCount, asFields, asList, asText } from '../disk/json-file.js';
+import type { Role } from './role.js';
+import { cursorsWith, roleFromJson, roleIn } from './role.js';
 import type { SpaceState } from './space-state.js';
 import { spaceFromJson, spaceIn } from './space-state.js';
 
@@ -40,15 +42,27 @@ interface Fields {
   trim: Trim | null;
   archive: ArchiveState | null;
   space: SpaceState | null;
+  role: Role | null;
   catalogue: Catalogue;
   cursors: Cursors;
   readonly producers: Producers;
   readonly keys: AppendKeys;
 }
 
+const kindsWithState: ReadonlySet<BatchHeader['kind']> = new Set([
+  'fence',
+  'membership',
+  'trim',
+  'cursor',
+  'archive',
+  'logs',
+  'space',
+  'role',
+]);
+
 /** Whether the state depends on what is inside the batch. */
 export function needsBody({ kind }: BatchHeader): boolean {
-  return ['fence', 'membership', 'trim', 'cursor', 'archive', 'logs', 'space'].includes(kind);
+  return kindsWithState.has(kind);
 }
 
 export class LogState {
@@ -72,6 +86,7 @@ export class LogState {
       trim: null,
       archive: null,
       space: null,
+      role: null,
       catalogue: [],
       cursors: new Map(),
       producers: new Producers(),
@@ -138,6 +153,11 @@ export class LogState {
     return this.#fields.space;
   }
 
+  /** Null in a log that has never had a machine, and until the data of an earlier release has been examined. */
+  get role(): Role | null {
+    return this.#fields.role;
+  }
+
   /** Empty, except in a default log. */
   get catalogue(): Catalogue {
     return this.#fields.catalogue;
@@ -190,6 +210,7 @@ export class LogState {
     if (header.kind === 'trim') fields.trim = laterTrim(fields.trim, trimIn(body));
     if (header.kind === 'archive') fields.archive = archiveIn(body);
     if (header.kind === 'space') fields.space = spaceIn(body);
+    if (header.kind === 'role') this.#takeRole(roleIn(body));
     if (header.kind === 'logs') fields.catalogue = withRecords(fields.catalogue, body);
     if (header.kind === 'cursor') fields.cursors = withCursor(fields.cursors, body);
     if (header.term > fields.lastTerm) {
@@ -204,6 +225,14 @@ export class LogState {
     fields.lastTerm = header.term;
     fields.lastTimeMs = header.timeMs;
     if (header.kind === 'data') fields.dataEnd = fields.endOffset;
+  }
+
+  #takeRole(role: Role): void {
+    const fields = this.#fields;
+    fields.role = role;
+    fields.cursors = cursorsWith(role, fields.cursors);
+    // A copy of the default log has inherited it.
+    if (role.holds === 'machines') fields.catalogue = [];
   }
 
   clone(): LogState {
@@ -227,6 +256,7 @@ export class LogState {
       trim,
       archive,
       space,
+      role,
       catalogue,
       cursors,
       producers,
@@ -246,6 +276,7 @@ export class LogState {
       ...(archive !== null && { archive: archiveToJson(archive) }),
       ...(catalogue.length > 0 && { catalogue }),
       ...(space !== null && { space }),
+      ...(role !== null && { role }),
     };
   }
 
@@ -266,6 +297,7 @@ export class LogState {
       trim: fields['trim'] === null ? null : trimFromJson(fields['trim']),
       archive: archiveFromJson(fields['archive'] ?? null),
       space: fields['space'] === undefined ? null : spaceFromJson(fields['space']),
+      role: fields['role'] === undefined ? null : roleFromJson(fields['role']),
       catalogue: catalogueFromJson(fields['catalogue'] ?? []),
       cursors: cursorsFromJson(fields['cursors']),
       producers: Producers.fromJson(fields['producers']),

@@ -10,7 +10,7 @@ import { LogLogError } from '../../proto/errors.js';
 import type { ReclaimedRange } from '../../proto/space.js';
 import { coversGap } from '../../proto/space.js';
 import { replicasDirectoryName } from '../identity/replica-label.js';
-import { scanPage } from '../replica/space/application-entries.js';
+import { findEntryIn } from '../log/old-records.js';
 import { saveManifest } from '../log/backup-manifest.js';
 import { decodeBase } from '../log/base.js';
 import type { LogState } from '../log/log-state.js';
@@ -263,9 +263,15 @@ function isMostlyReclaimed(copy: LogCopy, { firstOffset, reclaimed }: BackupSour
 async function hasApplicationEntry({ store }: LogCopy, before: number): Promise<boolean> {
   // Everything in a backup is committed, but after a crash its checkpoint may not say so.
   store.commit(store.endOffset);
-  for (let offset = store.log.firstOffset; offset < Math.min(before, store.endOffset);) {
-    const { next, found } = await scanPage(store, offset);
-    if (found !== undefined) return found.offset < before;
+  const { role, cursors, endOffset } = store.tip;
+  if (role?.holds === 'machines') return false;
+  const { firstOffset } = store.log;
+  const { from = Infinity, to = 0 } = role?.obsolete ?? {};
+  const start = from <= firstOffset ? Math.max(firstOffset, to) : firstOffset;
+  for (let offset = start; offset < Math.min(before, endOffset);) {
+    const { bytes, next } = await store.log.read(offset, 2 ** 20, endOffset);
+    const found = findEntryIn(bytes, cursors);
+    if (found !== undefined) return found < before;
     offset = next;
   }
   return false;

@@ -47,4 +47,8 @@ export interface LeaderReport extends LogIdentity {
   readonly confirmedRevision: number;
   /** The record in the replica's label, as JSON. Sent only while the catalogue may lack it. */
   readonly record?: string;
+  /** State machines are leaving the log, which still has their cursors. */
+  readonly isSeparating?: boolean;
+  /** The archive can restore the log. */
+  readonly isArchived?: boolean;
 }

@@ -2,7 +2,7 @@
 import type { Clock } from '../../common/clock.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { LiveRecord } from '../log/catalogue.js';
-import { heldBy } from '../log/catalogue.js';
+import { heldBy, namedLogsIn } from '../log/catalogue.js';
 import { isDialable } from '../peers/peer-messages.js';
 import type { ChangeState, MemberChange, NodeId } from '../raft/types.js';
 import type { LogSettings } from '../settings/log-settings.js';
@@ -25,6 +25,8 @@ export interface MemberHandlers {
   readonly dial: () => void;
   /** Why a learner must not be promoted yet. */
   readonly obstacleToVoting: (id: NodeId) => string | undefined;
+  /** How far the reserved log is from having these voters. `done` if there is no such log. */
+  readonly machineLogState: (voters: readonly NodeId[]) => ChangeState;
 }
 
 export class MemberRequests {
@@ -35,6 +37,8 @@ export class MemberRequests {
   readonly #clock: Clock;
   readonly #settings: LogSettings;
   readonly #handlers: MemberHandlers;
+  /** The change of voters that the reserved log is making first. */
+  #wanted: { readonly change: MemberChange; readonly voters: readonly NodeId[] } | undefined;
 
   constructor(
     driver: RaftDriver,
@@ -54,11 +58,24 @@ export class MemberRequests {
     this.#settings = settings;
   }
 
+  /** The voters that a request is about to set. */
+  get wantedVoters(): readonly NodeId[] | undefined {
+    return this.#wanted?.voters;
+  }
+
   /**
    * Resolves when the change is complete. The change continues if the caller stops waiting, even under
    * another leader, where a repeated request waits for it. Rejects with CHANGE_REJECTED.
    */
   async change(change: MemberChange, signal: AbortSignal): Promise<void> {
+    try {
+      await this.#change(change, signal);
+    } finally {
+      if (this.#wanted?.change === change) this.#wanted = undefined;
+    }
+  }
+
+  async #change(change: MemberChange, signal: AbortSignal): Promise<void> {
     const readyEndMs = this.#clock.monotonicMs() + readyMsMax;
     if (change.type === 'add') {
       if (!isDialable(change.address)) {
@@ -75,6 +92,7 @@ export class MemberRequests {
       const state =
         this.#checkDrained(change) ??
         this.#checkVoters(change) ??
+        (await this.#changeMachineLog(change)) ??
         (await this.#driver.changeMembers(change));
       if (state.type === 'done') {
         // Without a message to the others, a leader may not know yet that there is a later one, which
@@ -90,6 +108,25 @@ export class MemberRequests {
       await new Promise<void>((resolve) => this.#clock.after(pollMs, resolve));
     }
     throw new LogLogError('CANCELLED', 'the wait for the change was cancelled');
+  }
+
+  /**
+   * The reserved log changes its voters first, because a node that has left the default log takes part in no further change. If
+   * the request ends in between, the reserved log goes back. Returns undefined once the default log can follow.
+   */
+  async #changeMachineLog(change: MemberChange): Promise<ChangeState | undefined> {
+    const voters = votersAfter(change, this.#driver.membership.voters);
+    if (voters === undefined || this.#handlers.machineLogState(voters).type === 'done')
+      return undefined;
+    if (this.#wanted?.change !== change) {
+      if (this.#wanted !== undefined)
+        return { type: 'unready', reason: 'another membership change is in progress' };
+      const trial = await this.#driver.changeMembers({ type: 'voters', voters, isTrial: true });
+      if (trial.type !== 'possible' && trial.type !== 'done') return trial;
+      this.#wanted ??= { change, voters };
+    }
+    const state = this.#handlers.machineLogState(voters);
+    return state.type === 'done' ? undefined : state;
   }
 
   /** A restored or recovered node may run on another host, while its log lists the address of the lost one. */
@@ -122,7 +159,7 @@ export class MemberRequests {
       change.type === 'voters' ? voters.filter((id) => !change.voters.includes(id)) : [change.id];
     // Draining one node at a time could move replicas back and forth between them.
     const drained = leaving.filter((id) => this.#members.ids.includes(id));
-    const { catalogue } = this.#store.tip;
+    const catalogue = namedLogsIn(this.#store.tip.catalogue);
     const holder = drained.find((id) => heldBy(catalogue, id).length > 0);
     if (holder === undefined) return undefined;
     const staying = this.#members.ids.filter((id) => !drained.includes(id));
@@ -132,6 +169,14 @@ export class MemberRequests {
     const reason = `${holder} still holds replicas of ${names.join(', ')}; ${advice}`;
     return { type: 'rejected', reason };
   }
+}
+
+/** Undefined for a change that concerns no voters, or that the core rejects. */
+function votersAfter(change: MemberChange, voters: readonly NodeId[]): NodeId[] | undefined {
+  if (change.type === 'voters') return [...new Set(change.voters)].toSorted();
+  if (change.type !== 'replace' || voters.includes(change.id) === voters.includes(change.by))
+    return undefined;
+  return voters.map((id) => (id === change.id ? change.by : id)).toSorted();
 }
 
 /** A drain keeps the number of replicas, so it fails if too few nodes stay. */

@@ -1,6 +1,7 @@
 /** The settings of one log on one node. They include nothing about listeners or security. */
 import type { Logger } from '../../common/logger.js';
 import type { IntegerName } from '../../common/settings/table.js';
+import { machineLogName } from '../../proto/machine-log.js';
 import type { NodeId } from '../raft/types.js';
 
 /** The integer options of the node. Infinity means no limit. */
@@ -14,6 +15,8 @@ export interface LogSettings extends Integers {
   /** The failure domain of the node, in lower case. */
   readonly zone?: string;
   readonly directory: string;
+  /** The data directory of the node. Absent for the default log, whose directory that is. */
+  readonly nodeDirectory?: string;
   /** Peer addresses. They take precedence over those in the log. */
   readonly peers: ReadonlyMap<NodeId, string>;
   /** The nodes that bootstrap the log, sorted; empty for a node that joins it. */
@@ -26,4 +29,9 @@ export interface LogSettings extends Integers {
   readonly archive: string | undefined;
   /** Set for the node of a command, whose directory may be a copy. Its entries would give the archive another history. */
   readonly onlyReadsArchive?: boolean | undefined;
+}
+
+/** Whether the retention options of the nodes apply to the log. The catalogue has the limits of any other. */
+export function hasNodeLimits({ name }: Pick<LogSettings, 'name'>): boolean {
+  return name === undefined || name === machineLogName;
 }

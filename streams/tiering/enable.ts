@@ -1,5 +1,6 @@
 /** Switches the streams of a cluster to tiering, without loading them. */
 import type { Client } from '../../client/client.js';
+import { internal } from '../../client/internal.js';
 import { CommandCodec, sessionBytes } from '../../machine/command.js';
 import { LogLogError } from '../../proto/errors.js';
 import { encodeCommand, extendedVersion, machineName } from '../state/stream-command.js';
@@ -12,9 +13,13 @@ const archiveWaitMs = 10_000;
 const pollMs = 100;
 
 /** `prepare` runs once the archive is known to work, before anything is written. */
-export async function enableTiering(client: Client, prepare?: () => Promise<void>): Promise<void> {
+export async function enableTiering(
+  log: Client,
+  prepare?: (client: Client) => Promise<void>,
+): Promise<void> {
+  const client = await log[internal].machineClient();
   await untilArchiving(client);
-  await prepare?.();
+  await prepare?.(client);
   // 0 is safe whatever has been packed before. The gateways advance it. A restore to a point at which the cursor had
   // gone back to 0 would ask for entries that no pack uses.
   const cursor = client.cursor(packsCursor);

@@ -19,9 +19,8 @@ async function fill(site: EventSite): Promise<void> {
 }
 
 function expected(all: readonly Entry[], options: ReadOptions): number[] {
-  const { from = 0, since = 0, last = Infinity, to = Infinity, limit, records } = options;
+  const { from = 0, since = 0, last = Infinity, to = Infinity, limit } = options;
   return all
-    .filter(({ data }) => records !== 'hide' || data.toString() !== record)
     .filter(
       ({ offset, time }) => offset >= Number(from) && offset < to && Number(time) >= Number(since),
     )
@@ -54,7 +53,6 @@ function anyOptions(all: readonly Entry[]): fc.Arbitrary<ReadOptions> {
       freq: 2,
     }),
     limit: fc.option(count, { nil: undefined, freq: 2 }),
-    records: fc.constantFrom('raw' as const, 'hide' as const),
     pageBytes: fc.constantFrom(undefined, 5000),
     follow: fc.boolean(),
   });

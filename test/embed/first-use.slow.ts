@@ -100,7 +100,7 @@ for (const isLogFirst of [true, false]) {
   );
 }
 
-t.test('a reader hides the records of streams, keys and machines', async (t) => {
+t.test('a reader gets no records of streams, keys and machines', async (t) => {
   await using application = await openIn('mixed');
   const { client, streams, keys } = application;
   await using machine = await Machine.open(application, {
@@ -112,13 +112,10 @@ t.test('a reader hides the records of streams, keys and machines', async (t) => 
   await client.append('first');
   await keys.set('a', 1);
   await client.append(['LLm1 is text', 'third']);
-  t.same(await texts(client, { records: 'hide' }), ['first', 'LLm1 is text', 'third']);
-  t.same(await texts(client, { records: 'hide', limit: 2, follow: true }), [
-    'first',
-    'LLm1 is text',
-  ]);
-  t.match((await texts(client))[0], /^LLm1/);
-  await t.rejects(texts(client, { records: 'decode' as 'raw' }), /'raw' or 'hide'/);
+  t.same(await texts(client), ['first', 'LLm1 is text', 'third']);
+  t.same(await texts(client, { limit: 2, follow: true }), ['first', 'LLm1 is text']);
+  t.match((await texts(client.log('_machines')))[0], /^LLm1/);
+  await t.rejects(texts(client, { records: 'hide' } as object), /no option records; remove it/);
 });
 
 t.test('a stopped application without streams is listed, restored and salvaged', async (t) => {

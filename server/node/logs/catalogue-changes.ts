@@ -5,14 +5,24 @@ import { LogLogError } from '../../../proto/errors.js';
 import type { LogChange, LogHost, LogRetention } from '../../../proto/logs.js';
 import { checkLogName, logsMax } from '../../../proto/logs.js';
 import type { Catalogue, LiveRecord, LogIdentity, LogRecord } from '../../log/catalogue.js';
-import { findRecord, isLive, isSettled, predates, recordFromJson } from '../../log/catalogue.js';
+import {
+  findRecord,
+  isLive,
+  isSettled,
+  predates,
+  recordFromJson,
+  findByName,
+  idOf,
+  namedLogsIn,
+} from '../../log/catalogue.js';
+import { isMachineLog, logIdOf, machineLogName } from '../../../proto/machine-log.js';
 import type { LeaderReport } from '../../peers/host-report.js';
 import type { NodeId } from '../../raft/types.js';
 import type { ClusterReports } from './cluster-reports.js';
 import { checkReplicaCount, Placement, replicaCounts } from './placement.js';
 
 /** A creation that has made no progress for this long starts over when it is requested again. */
-const creationMsMax = 15_000;
+export const creationMsMax = 15_000;
 
 const replicaCountDefault = 3;
 
@@ -24,13 +34,15 @@ const retentionMin = {
 const retentionNames = Object.keys(retentionMin) as (keyof LogRetention)[];
 
 /** The orderer sets both. */
-const unstamped = { revision: 0, changedMs: 0 } as const;
+export const unstamped = { revision: 0, changedMs: 0 } as const;
 
 export interface ChangeContext {
   readonly catalogue: Catalogue;
   readonly reports: ClusterReports;
   /** The members of the default log, except those that are leaving. */
   readonly nodes: readonly LogHost[];
+  /** The voters of the default log, or those that it is about to have, sorted. */
+  readonly voters: readonly NodeId[];
   readonly epoch: number;
   readonly nowMs: number;
   readonly hasArchive: boolean;
@@ -55,6 +67,7 @@ export function decideChange(change: LogChange, context: ChangeContext): LogReco
       return move(change, context);
     case 'retain': {
       const record = liveRecord(change.key, context);
+      checkNotReserved(record, 'has the retention options of the nodes');
       const retention = checkedRetention(change.retention, context);
       return isSameRetention(retention, record.retention) ? [] : [{ ...record, retention }];
     }
@@ -76,16 +89,14 @@ export function decideProgress({ catalogue, reports, epoch }: ChangeContext): Lo
     }
     if (record.identity === null) return [{ ...record, identity: identityOf(leading) }];
     if (leading.confirmedRevision !== record.revision) return [];
-    return [{ ...record, state: 'ready', epoch, holders: record.target }];
+    return [
+      { ...record, state: 'ready', epoch, holders: union(record.target, record.learners ?? []) },
+    ];
   });
 }
 
 export function isSameRetention(one: LogRetention, other: LogRetention): boolean {
   return retentionNames.every((name) => one[name] === other[name]);
-}
-
-export function findByName(catalogue: Catalogue, name: string): LiveRecord | undefined {
-  return catalogue.filter(isLive).find((record) => record.name === name);
 }
 
 function create(change: ChangeOf<'create'>, context: ChangeContext): LogRecord[] {
@@ -103,10 +114,12 @@ function create(change: ChangeOf<'create'>, context: ChangeContext): LogRecord[]
   }
   const existing = findByName(catalogue, name);
   if (existing === undefined) {
+    if (isMachineLog(name)) throw rejected(`names that end in ${machineLogName} are reserved`);
     checkNotRestored(name, context);
   } else {
     // In a restored catalogue, the log may have become ready and received entries since.
-    const isEmpty = existing.state === 'creating' && existing.epoch === epoch;
+    const isEmpty =
+      existing.state === 'creating' && existing.epoch === epoch && !isMachineLog(name);
     if (!isEmpty || Math.abs(nowMs - existing.changedMs) < creationMsMax) {
       checkSameOptions(change, existing);
       return [];
@@ -147,7 +160,7 @@ function withArchiveAge(
 }
 
 /** An application that creates its logs at startup must not get an empty one after a restore. */
-function checkNotRestored(name: string, { catalogue, reports }: ChangeContext): void {
+export function checkNotRestored(name: string, { catalogue, reports }: ChangeContext): void {
   const found = reports.list(catalogue).unregistered.find((replica) => replica.name === name);
   if (found === undefined) return;
   throw rejected(
@@ -172,6 +185,7 @@ function checkSameOptions(change: ChangeOf<'create'>, existing: LogRecord): void
 
 function move({ key, nodes }: ChangeOf<'move'>, context: ChangeContext): LogRecord[] {
   const record = liveRecord(key, context);
+  checkNotReserved(record, "follows the members of the cluster; use 'loglog members'");
   if (record.state === 'creating') throw rejected(`log ${record.name} is still being created`);
   const placement = new Placement(context.catalogue, context.nodes, record.owner);
   const target = placement.check(nodes, record.holders);
@@ -193,6 +207,8 @@ function move({ key, nodes }: ChangeOf<'move'>, context: ChangeContext): LogReco
 function remove({ key, owner }: ChangeOf<'delete'>, context: ChangeContext): LogRecord[] {
   if (findRecord(context.catalogue, key)?.state === 'deleted') return [];
   const record = liveRecord(key, context);
+  // A restore gives up a reserved log that its source lacks.
+  if (owner !== machineLogName) checkNotReserved(record, 'cannot be deleted');
   if (record.owner !== undefined && owner !== record.owner) {
     throw rejected(`log ${record.name} is used by ${record.owner} and cannot be deleted`);
   }
@@ -218,8 +234,8 @@ function adopt({ key, replaces }: ChangeOf<'adopt'>, context: ChangeContext): Lo
     throw rejected(`log ${name} exists; confirm that the replica on ${leader.node} replaces it`);
   }
   const others = catalogue.filter((record) => record !== previous);
-  checkLogCount(others);
-  const twin = others.filter(isLive).find((one) => one.identity?.clusterId === leading.clusterId);
+  if (name !== machineLogName) checkLogCount(others);
+  const twin = others.filter(isLive).find((one) => idOf(one) === logIdOf(name, leading.clusterId));
   if (twin !== undefined) {
     throw rejected(`the replica is a copy of log ${twin.name}; restore it under that name`);
   }
@@ -231,16 +247,15 @@ function adopt({ key, replaces }: ChangeOf<'adopt'>, context: ChangeContext): Lo
   const hasSpace = (id: NodeId): boolean => reports.shortage(others, id, key) === undefined;
   const available = union(leading.nodes, candidates.filter(hasSpace));
   const count = fitting(replicaCount, available.length);
-  const target = new Zones(context.nodes)
-    .spread(leading.nodes.slice(0, count), available, count)
-    .toSorted();
+  const spread = new Zones(context.nodes).spread(leading.nodes.slice(0, count), available, count);
+  const target = name === machineLogName ? context.voters : spread.toSorted();
   const record: LogRecord = {
     key,
     name,
     state: 'moving',
     epoch,
     identity: identityOf(leading),
-    replicaCount,
+    replicaCount: name === machineLogName ? target.length : replicaCount,
     target,
     holders: union(leading.nodes, target),
     retention,
@@ -261,8 +276,12 @@ function liveRecord(key: string, { catalogue }: ChangeContext): LiveRecord {
   throw new LogLogError('UNKNOWN_LOG', `log ${record.name} was ${record.state}`);
 }
 
+function checkNotReserved({ name }: LogRecord, rule: string): void {
+  if (name === machineLogName) throw rejected(`log ${name} is part of the cluster, and ${rule}`);
+}
+
 function checkLogCount(others: Catalogue): void {
-  if (others.filter(isLive).length < logsMax) return;
+  if (namedLogsIn(others).length < logsMax) return;
   const reason = `the cluster has reached the limit of ${logsMax} named logs; delete one first`;
   throw new LogLogError('CHANGE_REJECTED', reason, { limit: logsMax });
 }
@@ -290,7 +309,7 @@ function identityOf({ clusterId, lineage, members, segmentBytesMax }: LogIdentit
   return { clusterId, lineage, members, segmentBytesMax };
 }
 
-function union(one: readonly NodeId[], other: readonly NodeId[]): NodeId[] {
+export function union(one: readonly NodeId[], other: readonly NodeId[]): NodeId[] {
   return [...new Set([...one, ...other])];
 }
 

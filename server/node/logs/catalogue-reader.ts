@@ -1,5 +1,6 @@
 /** Reads the catalogue from this node's replica of the default log. */
 import type { Replica } from '../../replica/replica.js';
+import { firstVersionOf } from '../../identity/identity.js';
 import type { Catalogue } from '../../log/catalogue.js';
 
 export class CatalogueReader {
@@ -17,6 +18,12 @@ export class CatalogueReader {
   /** See `LogRecord.epoch`. */
   get epoch(): number {
     return this.#replica.identity.lineage;
+  }
+
+  /** The cluster version that is committed. */
+  get version(): number {
+    const { control, identity } = this.#replica;
+    return control.store.committed.memberships.at(-1)?.version ?? firstVersionOf(identity);
   }
 
   /** Includes every change that was committed before the call. Rejects without a quorum. */

@@ -5,7 +5,8 @@ import { fittingBytes } from '../../replica/space/disk-quota.js';
 import { reservedBytes } from '../../disk/reserved-space.js';
 import type { Replica } from '../../replica/replica.js';
 import type { Catalogue, LiveRecord } from '../../log/catalogue.js';
-import { findRecord, heldBy, isLive } from '../../log/catalogue.js';
+import { findByName, namedLogsIn, findRecord, heldBy } from '../../log/catalogue.js';
+import { logIdOf, machineLogName } from '../../../proto/machine-log.js';
 import type { HostReport, LeaderReport, ReplicaReport } from '../../peers/host-report.js';
 import { sizeOf } from '../../raft/member-change.js';
 import type { NodeId } from '../../raft/types.js';
@@ -105,9 +106,10 @@ export class ClusterReports {
   }
 
   list(catalogue: Catalogue): ListLogsReply {
+    const reserved = findByName(catalogue, machineLogName);
     return {
-      logs: catalogue
-        .filter(isLive)
+      ...(reserved !== undefined && { machines: this.describe(reserved) }),
+      logs: namedLogsIn(catalogue)
         .map((record) => this.describe(record))
         .toSorted((a, b) => (a.name < b.name ? -1 : 1)),
       nodes: this.nodes.map((node) => {
@@ -134,7 +136,7 @@ export class ClusterReports {
       replicas: [...members].toSorted().map((node) => this.#describeReplica(key, node)),
       retention,
       // A creation can still be abandoned, so clients must not write yet.
-      ...(state !== 'creating' && identity !== null && { id: identity.clusterId }),
+      ...(state !== 'creating' && identity !== null && { id: logIdOf(name, identity.clusterId) }),
       ...(leader !== undefined && { leader: leader.node }),
       ...(owner !== undefined && { owner }),
     };

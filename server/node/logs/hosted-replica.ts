@@ -1,6 +1,5 @@
 /** The life cycle of one directory below `logs/`: it is created, opened, stopped and removed as the catalogue says. */
-import type { LogLogError } from '../../../proto/errors.js';
-import { asLogLogError } from '../../../proto/errors.js';
+import { asLogLogError, LogLogError } from '../../../proto/errors.js';
 import { hasIdentity } from '../../identity/identity.js';
 import type { ReplicaDirectory, ReplicaLabel } from '../../identity/replica-label.js';
 import { removeReplica, saveLabel } from '../../identity/replica-label.js';
@@ -10,6 +9,9 @@ import type { ReplicaReport } from '../../peers/host-report.js';
 import { CommitConflict } from '../../replica/commit-conflict.js';
 import { isSameRetention } from './catalogue-changes.js';
 import type { ReplicaContext } from './running-replica.js';
+import { isMachineLog } from '../../../proto/machine-log.js';
+import type { Replica } from '../../replica/replica.js';
+import { writeMachineLog } from './machine-log-copy.js';
 import { RunningReplica } from './running-replica.js';
 
 /** The time that an operator has to copy the files of a log that was deleted by mistake. */
@@ -28,7 +30,9 @@ const lostState =
 export interface HostContext extends ReplicaContext {
   /** The cluster's time. */
   readonly nowMs: () => number;
-  readonly onDiskFailed: (error: LogLogError) => void;
+  /** The local replica of the named log with this key, or of the default log. */
+  readonly findSource: (key: string | undefined) => Replica | undefined;
+  readonly onFailed: (replica: HostedReplica, error: LogLogError) => void;
 }
 
 export class HostedReplica {
@@ -60,6 +64,15 @@ export class HostedReplica {
     return this.#record ?? this.#label?.record;
   }
 
+  get name(): string | undefined {
+    return this.record?.name ?? this.#label?.name;
+  }
+
+  /** Resolves when the current step has ended, such as the opening of the replica. */
+  get settled(): Promise<void> | undefined {
+    return this.#work;
+  }
+
   /** The open replica, if it is the one that the catalogue has registered. */
   get serving(): RunningReplica | undefined {
     const { record, running } = this;
@@ -75,8 +88,7 @@ export class HostedReplica {
   }
 
   get report(): ReplicaReport | undefined {
-    const { key, running, record } = this;
-    const name = record?.name ?? this.#label?.name;
+    const { key, name, running, record } = this;
     if (name === undefined || (record !== undefined && !isLive(record))) return undefined;
     const store = running?.replica.control.store;
     const isLost = record?.state === 'ready' && running?.replica.control.driver.admitted === false;
@@ -106,8 +118,10 @@ export class HostedReplica {
         : listed;
     this.#record = record;
     if (record !== undefined && this.#mustStop(record)) this.#opening?.abort();
-    if (record !== undefined)
+    if (record !== undefined) {
       this.running?.mover.run().catch((error: unknown) => this.#fail(error));
+      this.running?.separation.review();
+    }
     this.#work ??= this.#step(record)
       .catch((error: unknown) => this.#fail(error))
       .finally(() => {
@@ -182,6 +196,7 @@ export class HostedReplica {
     const { signal } = this.#opening;
     const request = { key: this.key, directory: this.#directory, label, bootstraps, signal };
     try {
+      if (isUnborn && isMachineLog(label.name)) await this.#writeMachineLog(label.record, signal);
       this.running = await RunningReplica.open(request, this.#context);
     } catch (error) {
       if (signal.aborted && error === signal.reason) return;
@@ -191,9 +206,21 @@ export class HostedReplica {
     onChange();
   }
 
+  async #writeMachineLog(record: LogRecord | undefined, signal: AbortSignal): Promise<void> {
+    const source = this.#context.findSource(record?.source);
+    if (source === undefined)
+      throw new LogLogError(
+        'UNAVAILABLE',
+        'the log of the state machines is not open on this node',
+      );
+    await writeMachineLog(this.#context, this.#directory, source, signal);
+  }
+
   async #retire(record: LogRecord): Promise<void> {
     const { catalogue, nowMs, settings } = this.#context;
-    const isEmpty = this.running?.replica.control.store.endOffset === 0;
+    // An abandoned copy of a machine log has never been served, and its source is intact.
+    const isAbandoned = record.state === 'deleted' && record.identity === null;
+    const isEmpty = isAbandoned || this.running?.replica.control.store.endOffset === 0;
     await this.#close();
     if (isLive(record)) {
       // The log may have been moved back since the record was read, and counted on this replica until it stopped.
@@ -235,6 +262,8 @@ export class HostedReplica {
     if (error instanceof CommitConflict) return Infinity;
     const { code } = error;
     if (code === 'RESOURCE_EXHAUSTED') return fullDiskRetryMs;
+    // The source of a copy is not ready yet.
+    if (code === 'UNAVAILABLE') return 0;
     // A failed sync is never retried, and a failed assertion may concern state that the replicas share.
     if (code === 'DISK_FAILED' || code === 'INTERNAL') return Infinity;
     const delayMs = this.#retryMs;
@@ -246,15 +275,15 @@ export class HostedReplica {
     const error = asLogLogError(cause);
     if (error.code === this.#failure?.code) return;
     this.#failure = error;
-    const { clock, settings, onDiskFailed, onChange } = this.#context;
+    const { clock, settings, onFailed, onChange } = this.#context;
     this.#retryDueMs = clock.monotonicMs() + this.#nextRetryMs(error);
     const fields = {
-      log: this.record?.name ?? this.#label?.name,
+      log: this.name,
       code: error.code,
       reason: error.message,
     };
     settings.logger.error(fields, 'a replica has failed');
-    if (error.code === 'DISK_FAILED') onDiskFailed(error);
+    onFailed(this, error);
     onChange();
   }
 }

@@ -4,7 +4,7 @@ import { LogLogError } from '../../../proto/errors.js';
 import type { LogHost } from '../../../proto/logs.js';
 import { replicasPerNodeMax } from '../../../proto/logs.js';
 import type { Catalogue } from '../../log/catalogue.js';
-import { heldBy } from '../../log/catalogue.js';
+import { heldBy, namedLogsIn } from '../../log/catalogue.js';
 import type { NodeId } from '../../raft/types.js';
 
 export const replicaCounts: readonly number[] = [1, 3, 5];
@@ -21,7 +21,7 @@ export class Placement {
   readonly #owner: string | undefined;
 
   constructor(catalogue: Catalogue, nodes: readonly LogHost[], owner: string | undefined) {
-    this.#catalogue = catalogue;
+    this.#catalogue = namedLogsIn(catalogue);
     this.#nodes = nodes;
     this.#owner = owner;
   }

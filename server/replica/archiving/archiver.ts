@@ -60,6 +60,11 @@ export class Archiver {
     return this.isEnabled ? this.#context.limits.confirmed('archiveRetainAgeMs') : Infinity;
   }
 
+  /** Whether this node leads, and the objects of this lineage suffice for a restore. */
+  get isRestorable(): boolean {
+    return this.#leadership?.uploads.restorableOffset !== undefined;
+  }
+
   /** Undefined if every shard has the age of the default log. */
   get shardProblem(): string | undefined {
     return shardAgeProblem(this.#context.store.committed.catalogue, this.retainAgeMs);

@@ -21,7 +21,7 @@ import { isTooLate } from '../../log/trim.js';
 import { ReadPositions } from './read-positions.js';
 
 /** A page without its lineage, which the service adds. */
-export type LogPage = Omit<Page, 'lineage' | 'restoredAt'>;
+export type LogPage = Omit<Page, 'lineage' | 'restoredAt' | 'recordsEnd'>;
 
 /** A page is at most this long, unless a single batch is longer. */
 export const pageBytesMax = 4 * 2 ** 20;

@@ -8,17 +8,21 @@ import { reservedBytes } from '../../disk/reserved-space.js';
 
 export class Ballast {
   readonly #store: Store;
+  readonly #directory: string;
   /** Undefined until the file has been created or removed by this process. */
   #exists: boolean | undefined;
   #work: Promise<void> | undefined;
 
-  constructor(store: Store) {
+  /** `directory` is the data directory of the node. */
+  constructor(store: Store, directory: string) {
+    this.#directory = directory;
     this.#store = store;
   }
 
   /** Call after each measurement. Rejects with DiskError. */
   async review(freeBytes: number, hasMachines: boolean): Promise<void> {
-    const { disk, directory, format } = this.#store.files;
+    const { disk, format } = this.#store.files;
+    const directory = this.#directory;
     const reserved = reservedBytes(format.segmentBytesMax);
     const bytes = 2 * reserved;
     const isWanted = hasMachines && this.#store.endOffset > reserved && freeBytes > 4 * bytes;

@@ -65,14 +65,11 @@ export class SpaceManagement {
       quota: capacity.quota,
       isLeading: (): boolean => driver.leadingTerm === store.committed.lastTerm,
     };
-    const reclaimer = new Reclaimer({
-      ...common,
-      onApplicationEntry: (offset) => this.usage.noteApplicationEntry(offset),
-    });
+    const reclaimer = new Reclaimer(common);
     this.reclaimer = reclaimer;
     this.removals = new RemovalLoop({ ...common, policies: [this.retention, reclaimer], onFailed });
-    this.usage = new SpaceUsage({ ...common, reclaimer, hasRetention: () => this.limits.hasAny });
-    this.ballast = new Ballast(store);
+    this.usage = new SpaceUsage({ ...common, reclaimer });
+    this.ballast = new Ballast(store, settings.nodeDirectory ?? settings.directory);
     const isStuck = (): boolean => orderer.stalled !== null && driver.role.leader !== null;
     this.previousLog = new PreviousLogKeeper({ clock, store, isStuck, logger, onFailed });
     const { lineage } = directory.identity;

@@ -1,21 +1,15 @@
 /** The leader's account of the log's bytes: how many are live, how many are reclaimable, and what holds those back. */
 import type { Clock } from '../../../common/clock.js';
 import type { Logger } from '../../../common/logger.js';
-import { withKind } from '../../../common/logger.js';
 import { formatSize } from '../../../common/wording.js';
 import type { SpaceStatus } from '../../../proto/space.js';
 import { snapshotReserveBytes } from '../../../proto/space.js';
 import { isSpareLow } from '../../../proto/space-checks.js';
 import type { Store } from '../store.js';
-import { applicationShare } from './application-entries.js';
 import type { DiskQuota } from './disk-quota.js';
 import type { HistoryPolicy } from './history-policy.js';
 import type { MachineSizes } from './machine-sizes.js';
 import type { Hold, Reclaimer } from './reclaimer.js';
-import type { RetentionLimits } from './retention-limits.js';
-
-/** The log is sampled again when its length has changed by an eighth, but no more often than this. */
-const sampleIntervalMs = 10_000;
 
 /** A snapshot in progress exceeds the usual garbage for a moment. */
 const heldMsMin = 30_000;
@@ -31,26 +25,19 @@ const neighborAgeMsMax = 600_000;
 
 const command = "run 'loglog reclaim' or call client.reclaim()";
 
-const applicationEntryMessage = 'an entry of the application stops reclaiming in the default log';
-
 export interface SpaceUsageParts {
-  /** Absent for the default log. */
-  readonly name: string | undefined;
   readonly policy: HistoryPolicy;
   readonly clock: Clock;
   readonly store: Store;
   readonly quota: DiskQuota;
-  readonly limits: RetentionLimits;
   readonly reclaimer: Reclaimer;
   readonly sizes: MachineSizes;
-  readonly hasRetention: () => boolean;
   readonly isLeading: () => boolean;
   readonly logger: Logger;
 }
 
 export class SpaceUsage {
   readonly #parts: SpaceUsageParts;
-  #sample = { logBytes: 0, applicationShare: 0, dueMs: 0 };
   /** Since when the held garbage has exceeded its usual bound without a snapshot of the machine that holds it. */
   #excessSinceMs: number | undefined;
   /** `#snapshotOffset` at the last tick. */
@@ -106,23 +93,12 @@ export class SpaceUsage {
 
   /** Describes the policy if it keeps everything, and otherwise the hold. */
   heldBy(hold: Hold | undefined): string | undefined {
-    const { policy, name, limits } = this.#parts;
+    const { policy } = this.#parts;
     if (policy.mode === 'keep')
       return `the cluster keeps its whole history; to reclaim it, remove keepHistory (--keep-history) from every node, then ${command}`;
     if (policy.mode === 'undecided')
       return `reclaiming is off, because the data predates LogLog 0.4.0; to remove the superseded entries of streams and state machines, ${command}; to keep them, set keepHistory (--keep-history)`;
-    // Retention bounds an application's entries, and with them whatever they hold.
-    const isBounded =
-      hold?.type === 'entry' &&
-      Math.min(limits.confirmed('retainBytes'), limits.confirmed('retainAgeMs')) < Infinity;
-    return hold && policy.mode === 'reclaim' && !isBounded ? describe(hold, name) : undefined;
-  }
-
-  /** The warning in `tick` comes only when much space is held. `open` turns this message into an earlier one. */
-  noteApplicationEntry(offset: number): void {
-    const { hasRetention, name, logger } = this.#parts;
-    if (name === undefined && !hasRetention())
-      logger.info(withKind('applicationEntry', { offset }), applicationEntryMessage);
+    return hold && policy.mode === 'reclaim' ? describe(hold) : undefined;
   }
 
   /** Called every second. */
@@ -130,7 +106,6 @@ export class SpaceUsage {
     const { clock, reclaimer, isLeading } = this.#parts;
     this.#warnIfSpareIsLow();
     if (!isLeading() || !reclaimer.hasMachines) return void (this.#excessSinceMs = undefined);
-    void this.#sampleIfDue();
     // Working machines take turns at holding a busy log, so its garbage may never fall below the bound.
     const snapshotOffset = this.#snapshotOffset;
     if (snapshotOffset !== this.#lastSnapshotOffset) this.#excessSinceMs = undefined;
@@ -141,12 +116,11 @@ export class SpaceUsage {
   }
 
   /** The warning in `tick` comes too late for a process that runs for a moment. Call it before the node stops. */
-  async warnIfHeld(): Promise<void> {
+  warnIfHeld(): void {
     const { policy, reclaimer, isLeading } = this.#parts;
     if (!isLeading() || !reclaimer.hasMachines || policy.mode === 'keep') return;
     // A machine that became the first hold during this run may have been closed before its turn.
     if ((this.#snapshotOffset ?? 0) > (this.#initialHoldOffset ?? Infinity)) return;
-    await this.#sampleIfDue();
     if (this.#excess(recentGarbageBytes) > 1 && !reclaimer.isTrimming) this.#warn(this.#holdReason);
   }
 
@@ -193,10 +167,7 @@ export class SpaceUsage {
   }
 
   get #holdReason(): string | undefined {
-    const hold = this.#hold;
-    // Retention releases the application's entries at the time that the operator has chosen.
-    const isRetained = hold?.type === 'entry' && this.#parts.hasRetention();
-    return isRetained ? undefined : this.heldBy(hold);
+    return this.heldBy(this.#hold);
   }
 
   #warnIfSpareIsLow(): void {
@@ -227,46 +198,14 @@ export class SpaceUsage {
   get #bytes(): Record<'logBytes' | 'liveBytes' | 'reclaimableBytes' | 'stateBytes', number> {
     const logBytes = this.#logBytes;
     const stateBytes = this.#parts.sizes.totalBytes;
-    const share = this.#mayHaveApplicationEntries ? this.#sample.applicationShare : 0;
-    const liveBytes = stateBytes + Math.round(share * logBytes);
-    return { logBytes, liveBytes, reclaimableBytes: Math.max(0, logBytes - liveBytes), stateBytes };
-  }
-
-  get #mayHaveApplicationEntries(): boolean {
-    const { policy, reclaimer } = this.#parts;
-    return policy.mode !== 'reclaim' || reclaimer.applicationEntry !== undefined;
-  }
-
-  async #sampleIfDue(): Promise<void> {
-    const { store, clock } = this.#parts;
-    const logBytes = this.#logBytes;
-    const last = this.#sample;
-    if (!this.#mayHaveApplicationEntries || clock.monotonicMs() < last.dueMs) return;
-    if (Math.abs(logBytes - last.logBytes) <= last.logBytes / 8) return;
-    this.#sample = { ...last, dueMs: Infinity };
-    // A failed read is repaired or reported by whatever needs the entries.
-    const sampled = await applicationShare(store).then(
-      (share) => ({ logBytes, applicationShare: share }),
-      () => last,
-    );
-    this.#sample = { ...sampled, dueMs: clock.monotonicMs() + sampleIntervalMs };
+    const reclaimableBytes = Math.max(0, logBytes - stateBytes);
+    return { logBytes, liveBytes: stateBytes, reclaimableBytes, stateBytes };
   }
 }
 
-function describe(hold: Hold, log: string | undefined): string {
+function describe(hold: Hold): string {
   const { offset } = hold;
   switch (hold.type) {
-    case 'entry': {
-      const retention =
-        log === undefined
-          ? 'retainBytes or retainAgeMs (--retain-bytes, --retain-age)'
-          : `retention with 'loglog logs retain ${log}'`;
-      const trim =
-        log === undefined
-          ? "run 'loglog reclaim' to learn how to delete it"
-          : 'trim up to the lowest cursor';
-      return `the application's own entry at offset ${offset} holds the log; set ${retention}, or ${trim}, and keep such entries in a log of their own`;
-    }
     case 'cursor':
       return `cursor ${JSON.stringify(hold.name)} at offset ${offset} holds the log; let its consumer catch up, or remove it with client.cursor(name).remove()`;
     case 'machine':

@@ -41,6 +41,11 @@ import type { Outbox } from './outbox.js';
 import type { Proposal } from '../proposal.js';
 import type { RaftDriver } from '../raft-driver.js';
 import type { Store } from '../store.js';
+import type { Role } from '../../log/role.js';
+import { contentOf, roleBody } from '../../log/role.js';
+import { movedRecord } from '../../../proto/machine-entries.js';
+import type { LogContent } from '../../../proto/machine-log.js';
+import { noMachinesReason } from '../../../proto/machine-log.js';
 import type { SpaceState } from '../../log/space-state.js';
 import { spaceBody } from '../../log/space-state.js';
 import { coversGap } from '../../../proto/space.js';
@@ -64,6 +69,8 @@ export interface Append extends ProducerBatch {
   readonly expect?: number;
   readonly token?: Buffer;
   readonly stagedAt: readonly NodeId[];
+  /** See `WriteHello`. */
+  readonly isMachine?: boolean | undefined;
   /** Called once. */
   done(result: AppendResult): void;
 }
@@ -82,6 +89,7 @@ export type AppendResult =
   | { readonly type: 'failed'; readonly error: LogLogError };
 
 export class Orderer {
+  readonly #name: string | undefined;
   readonly #driver: RaftDriver;
   readonly #store: Store;
   readonly #outbox: Outbox;
@@ -97,6 +105,8 @@ export class Orderer {
   readonly #onRoom = new Set<() => void>();
 
   constructor(parts: {
+    /** Absent for the default log. */
+    name: string | undefined;
     driver: RaftDriver;
     store: Store;
     outbox: Outbox;
@@ -105,6 +115,7 @@ export class Orderer {
     waits: CommitWaits;
     capacity: Capacity;
   }) {
+    this.#name = parts.name;
     this.#driver = parts.driver;
     this.#store = parts.store;
     this.#outbox = parts.outbox;
@@ -183,6 +194,23 @@ export class Orderer {
     return this.#commitOwn('space', spaceBody(state));
   }
 
+  /** Resolves when the new role of the log is committed. */
+  role(role: Role): Promise<void> {
+    return this.#commitOwn('role', roleBody(role));
+  }
+
+  /** Ends the machines of a mixed log. Resolves when that is committed. */
+  async endMachines(): Promise<void> {
+    if (this.problem !== undefined) throw this.problem;
+    const records = [...this.#store.tip.cursors.keys()]
+      .filter((name) => machineCursors.test(name))
+      .map((name) => movedRecord(name.replace(machineCursors, '')));
+    if (records.length > 0) this.#driver.proposeOwn('data', encodeEntries(records));
+    const recordsEnd = this.#store.endOffset;
+    this.roll();
+    await this.role({ holds: 'entries', recordsEnd });
+  }
+
   /** Starts a new segment, so that everything ordered so far can be removed in whole segments. */
   roll(): void {
     if (this.problem === undefined) this.#driver.proposeOwn('roll', Buffer.alloc(0));
@@ -206,6 +234,13 @@ export class Orderer {
   async saveCursor(name: string, offset?: number): Promise<void> {
     if (this.problem !== undefined) throw this.problem;
     const { cursors, endOffset: end } = this.#store.tip;
+    const isOfMachine = !isConsumerCursor(name);
+    if (isOfMachine && this.#content === 'mixed') throw beingSeparated();
+    if (isOfMachine && this.#content === 'entries') {
+      await this.#confirm();
+      if (offset === undefined && !cursors.has(name)) return;
+      throw this.#noMachines();
+    }
     if (offset !== undefined && offset > end) {
       await this.#confirm();
       const reason = `cursor ${name} cannot be at ${offset}: the log ends at ${end}`;
@@ -227,6 +262,7 @@ export class Orderer {
       }
       this.#driver.proposeOwn('cursor', cursorBody(oldest, undefined));
     }
+    if (isOfMachine && offset !== undefined) this.#claimForMachines();
     if (offset === undefined && cursors.has(name) && machineCursors.test(name)) {
       this.#driver.proposeOwn('cursor', cursorBody(tombstoneOf(name), tombstoneOffset));
     }
@@ -255,7 +291,7 @@ export class Orderer {
   }
 
   async #commitOwn(
-    kind: 'trim' | 'cursor' | 'archive' | 'logs' | 'space',
+    kind: 'trim' | 'cursor' | 'archive' | 'logs' | 'space' | 'role',
     body: Buffer,
   ): Promise<void> {
     if (this.problem !== undefined) throw this.problem;
@@ -287,9 +323,9 @@ export class Orderer {
         break;
       case 'order': {
         const conflict = this.#conflictOf(append);
-        const keyProblem = this.#keyProblemOf(append);
+        const delay = this.#delayOf(append);
         if (conflict !== undefined) this.#reject(append, conflict);
-        else if (keyProblem !== undefined) append.done({ type: 'failed', error: keyProblem });
+        else if (delay !== undefined) append.done({ type: 'failed', error: delay });
         else this.#order(append);
       }
     }
@@ -338,6 +374,7 @@ export class Orderer {
   #order(append: Append): void {
     const error = this.#capacity.quota.check(headerBytes + append.body.length);
     if (error !== undefined) return append.done({ type: 'failed', error });
+    if (append.isMachine === true) this.#claimForMachines();
     const { kind, producer, epoch, sequence, entryCount, bodyChecksum, key, digest } = append;
     const sums = { entryCount, bodyChecksum, key, digest };
     const proposal = { kind, producer, epoch, sequence, ...sums };
@@ -371,11 +408,30 @@ export class Orderer {
     return batch;
   }
 
-  #keyProblemOf({ key }: Append): LogLogError | undefined {
+  get #content(): LogContent {
+    return contentOf(this.#store.tip, this.#name);
+  }
+
+  /** Precedes the first cursor or record of a machine. */
+  #claimForMachines(): void {
+    if (this.#store.tip.role === null)
+      this.#driver.proposeOwn('role', roleBody({ holds: 'machines' }));
+  }
+
+  #noMachines(): LogLogError {
+    const reason = noMachinesReason(this.#name, this.#store.tip.role !== null);
+    return new LogLogError('INVALID_ARGUMENT', reason);
+  }
+
+  /** Why an append that the log permits must be repeated later. */
+  #delayOf({ key, isMachine }: Append): LogLogError | undefined {
+    if (isMachine === true && this.#content === 'mixed') return beingSeparated();
     return key === noKey ? undefined : this.#store.tip.keys.problem(this.#clusterClock.nowMs());
   }
 
-  #conflictOf({ expect, token }: Append): LogLogError | undefined {
+  #conflictOf({ kind, isMachine = false, expect, token }: Append): LogLogError | undefined {
+    if (kind === 'data' && this.#content === (isMachine ? 'entries' : 'machines'))
+      return isMachine ? this.#noMachines() : noEntries(this.#name);
     const { dataEnd, endOffset, token: inForce } = this.#store.tip;
     if (token !== undefined && (inForce === null || !inForce.equals(token))) return wrongToken();
     if (expect === undefined) return undefined;
@@ -455,6 +511,16 @@ export class Orderer {
     this.#onRoom.clear();
     for (const call of calls) call();
   }
+}
+
+function noEntries(name = ''): LogLogError {
+  const reason = `log ${name} holds state machines, so it takes no entries; append to another log, or if this program runs a machine, upgrade it to LogLog 0.13.0`;
+  return new LogLogError('INVALID_ARGUMENT', reason);
+}
+
+function beingSeparated(): LogLogError {
+  const reason = 'the state machines of an earlier release are being migrated; retry';
+  return new LogLogError('UNAVAILABLE', reason);
 }
 
 function wrongToken(): LogLogError {

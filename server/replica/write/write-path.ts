@@ -41,6 +41,7 @@ export function createWritePath(
   const pool = new StagingPool({ shareOf, ...poolOptions(settings) }, clock);
   const waits = new CommitWaits(clock, metrics);
   const orderer: Orderer = new Orderer({
+    name: settings.name,
     capacity,
     driver,
     store,

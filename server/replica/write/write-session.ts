@@ -45,6 +45,7 @@ interface Unanswered {
 export class WriteSession implements UploadStream<WriteBatch> {
   readonly producer: ProducerId;
   readonly session: number;
+  readonly #isMachine: boolean;
   readonly #handlers: UploadHandlers<WriteReply>;
   readonly #parts: WriteSessionParts;
   /** In the order in which they came. */
@@ -64,6 +65,7 @@ export class WriteSession implements UploadStream<WriteBatch> {
   ) {
     this.producer = producerIdOf(hello);
     this.session = hello.session;
+    this.#isMachine = hello.isMachine === true;
     this.#handlers = handlers;
     this.#parts = parts;
     void this.#open(hello, welcome);
@@ -151,7 +153,12 @@ export class WriteSession implements UploadStream<WriteBatch> {
     }
     const checked = checkBatch(batch);
     if (checked instanceof LogLogError) return done({ type: 'rejected', error: checked });
-    const identity = { producer: this.producer, epoch: this.#epoch, key: noKey };
+    const identity = {
+      producer: this.producer,
+      epoch: this.#epoch,
+      key: noKey,
+      isMachine: this.#isMachine,
+    };
     this.#parts.orderer.submit({ done, ...batch, ...checked, ...identity, ...sums });
   }
 

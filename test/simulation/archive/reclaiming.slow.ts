@@ -1,6 +1,5 @@
 /** The archive of a cluster that evicts superseded entries without a retention setting. */
 import t from 'tap';
-import { internal } from '../../../client/internal.js';
 import { restoreArchive } from '../../../server/offline/archive-restore.js';
 import { verifyDefaultLog } from '../../../server/offline/verify-logs.js';
 import { enableTiering } from '../../../streams/tiering/enable.js';
@@ -43,14 +42,6 @@ for (const isTiered of [false, true]) {
       t.same(await (await restored(site, timeMs)).contents(), contents);
   });
 }
-
-t.test('reclaim proposes no trim, which would delete from the archive', async (t) => {
-  const site = await Site.start({ node });
-  await site.run(site.create('before', 'one'));
-  await site.pass(3000);
-  const { offset } = await site.run(site.admin.append('mine'));
-  t.same(await site.run(site.admin[internal].reclaim({})), { entryOffset: offset });
-});
 
 t.test('an outage of the archive holds reclaiming back until it ends', async (t) => {
   const site = await Site.start({ node, size: 3 });

@@ -1,8 +1,6 @@
 /** The log follows the live data of streams and machines, and keeps everything else. */
 import t from 'tap';
-import type { Client } from '../../../client/client.js';
 import type { Test } from 'tap';
-import { internal } from '../../../client/internal.js';
 import type { Command, LogLogError } from '../../../index.js';
 import { Machine } from '../../../index.js';
 import { CommandCodec, sessionBytes } from '../../../machine/command.js';
@@ -45,15 +43,6 @@ for (const size of [1, 3]) {
       t.same(small.logged, []);
     }),
   );
-}
-
-/** While an entry holds the log, the machines write no snapshot unless they are asked to. */
-async function trimOwnEntry(admin: Client): Promise<void> {
-  const { trimOffset: before = 0 } = await admin[internal].reclaim({});
-  const isPassed = ({ offset }: { offset: number }): boolean => offset >= before;
-  while (!(await admin.cursors()).every(isPassed))
-    await new Promise<void>((resolve) => admin.environment.clock.after(1000, resolve));
-  await admin.trim(before);
 }
 
 t.test(
@@ -107,99 +96,6 @@ t.test(
     for (let i = 0; i < 40; i += 1) await put(small.on(), `s${i}`, 128 * KiB);
     await small.cluster.sleep(45_000);
     t.equal(await firstOffset(small), first);
-  }),
-);
-
-t.test(
-  "an application's entry holds the log, and status names it",
-  simulated({}, async (t, small) => {
-    const { admin, cluster } = small;
-    await churn(small.on(), 3 * MiB);
-    const { offset } = await admin.append('mine');
-    await churn(small.on(), 6 * MiB);
-    await cluster.sleep(60_000);
-    t.same(await ownEntries(small), ['mine']);
-    t.ok((await firstOffset(small)) > 2 * MiB, 'what is before it has gone');
-    const space = await small.space();
-    t.match(space?.heldBy, `own entry at offset ${offset} holds the log`);
-    t.ok((space?.reclaimableBytes ?? 0) > 5 * MiB);
-    t.equal(small.logged.filter((line) => line.includes('not being reclaimed')).length, 1);
-    await trimOwnEntry(admin);
-    await cluster.sleep(60_000);
-    t.ok(small.usedBytes() < MiB, 'the remedy works');
-    t.equal((await small.space())?.heldBy, undefined);
-  }),
-);
-
-for (const size of [1, 3]) {
-  t.test(
-    `reclaim prepares a safe trim of an application's entry, on ${size} nodes`,
-    simulated({ size }, async (t, small) => {
-      const { admin, cluster } = small;
-      await put(small.on(), 'kept', 20 * KiB);
-      await cluster.sleep(60_000);
-      t.same(await admin[internal].reclaim({}), {});
-      const { offset } = await admin.append('mine');
-      const reply = await admin[internal].reclaim({});
-      const { entryOffset, trimOffset = 0 } = reply;
-      t.equal(entryOffset, offset);
-      t.same(await admin[internal].reclaim({}), reply, 'a repetition has the same answer');
-      await cluster.sleep(15_000);
-      t.same(
-        (await admin.cursors()).filter((cursor) => cursor.offset < trimOffset),
-        [],
-      );
-      const positions = async () => (await admin.cursors()).map(({ offset }) => offset);
-      const cursors = await positions();
-      await put(small.on(), 'later', KiB);
-      t.same(await admin[internal].reclaim({}), reply);
-      await cluster.sleep(60_000);
-      t.same(await positions(), cursors, 'one snapshot is enough');
-      t.same(await ownEntries(small), ['mine'], 'only a trim deletes the entry');
-
-      await admin.trim(trimOffset);
-      await churn(small.on(), 6 * MiB);
-      await cluster.sleep(60_000);
-      t.same(await ownEntries(small), []);
-      t.ok(small.usedBytes() < MiB, 'reclaiming has resumed');
-      for (const id of small.ids) t.ok(await isIntact(small.on(id), 'kept', 20 * KiB));
-      t.same(small.logged, []);
-    }),
-  );
-}
-
-t.test(
-  'reclaim proposes no trim of an entry that retention will remove',
-  simulated({ node: { retainBytes: 100 * MiB } }, async (t, small) => {
-    await put(small.on(), 'kept', KiB);
-    await small.admin.append('mine');
-    t.same(await small.admin[internal].reclaim({}), {});
-  }),
-);
-
-t.test(
-  "a log of an application's entries counts as live, and causes no warning",
-  simulated({}, async (t, small) => {
-    for (let i = 0; i < 40; i += 1) await small.admin.append(Buffer.alloc(100 * KiB));
-    await small.cluster.sleep(60_000);
-    const { liveBytes = 0, reclaimableBytes = 0, heldBy } = (await small.space()) ?? {};
-    t.ok(liveBytes > 3.5 * MiB && reclaimableBytes < 128 * KiB);
-    t.same([heldBy, small.logged], [undefined, []]);
-    t.equal((await ownEntries(small, 0)).length, 40);
-  }),
-);
-
-t.test(
-  'entries that only look like those of a machine are kept',
-  simulated({}, async (t, small) => {
-    const sent = { session: Buffer.alloc(sessionBytes), number: 1, data: Buffer.from('a 1') };
-    await small.admin.append(new CommandCodec('imported').encode({ kind: 'command', ...sent }));
-    await churn(small.on(), 4 * MiB);
-    t.equal(await firstOffset(small), 0);
-    const machine = await Machine.open(small.admin, { name: 'imported', apply: assign });
-    await small.cluster.sleep(60_000);
-    t.ok((await firstOffset(small)) > 4 * MiB, 'until the machine has them in a snapshot');
-    t.equal(machine.store.get('a'), '1');
   }),
 );
 
@@ -268,7 +164,6 @@ t.test(
     t.same(await ownEntries(small, early), ['first']);
     await churn(small.on(), MiB);
     const { end: after } = await admin.end();
-    await trimOwnEntry(admin);
     await churn(small.on(), 3 * MiB);
     await small.cluster.sleep(10_000);
     await admin.append('second');

@@ -1,0 +1,178 @@
+/**
+ * Writes the first replica of a machine log, as its only member. If machines are leaving its source, the log begins as a copy
+ * of the source's segments: offsets, times and chain values stay, and so does everything that machines derive from them.
+ *
+ * The identity is written last, and a directory without one is written again.
+ */
+import { join } from 'node:path';
+import type { Logger } from '../../../common/logger.js';
+import { formatSize } from '../../../common/wording.js';
+import { LogLogError } from '../../../proto/errors.js';
+import { isProtected, referenceCursors } from '../../../proto/protective-cursors.js';
+import { oldestPeerVersion } from '../../../proto/versions.js';
+import type { Disk } from '../../disk/disk.js';
+import { DiskError } from '../../disk/disk.js';
+import { DiskSpace } from '../../disk/disk-space.js';
+import { ballastName, removeFiller } from '../../disk/reserve-file.js';
+import { reservedBytes } from '../../disk/reserved-space.js';
+import { drawNumber } from '../../identity/directory.js';
+import { HardState } from '../../identity/hard-state.js';
+import { saveIdentity } from '../../identity/identity.js';
+import { labelFileName } from '../../identity/replica-label.js';
+import { archiveBody } from '../../log/archive-state.js';
+import { digestOfBase, saveBase } from '../../log/base.js';
+import { batchesOf } from '../../log/recent.js';
+import { hasLeavingMachines, isSeparating, roleBody } from '../../log/role.js';
+import { trimBody } from '../../log/trim.js';
+import type { LineageEnvironment, OwnBatch } from '../../offline/lineage.js';
+import { beginRestoredLineage } from '../../offline/lineage.js';
+import { OfflineLog } from '../../offline/offline-log.js';
+import { firstIncarnation, peerVersions } from '../../raft/types.js';
+import type { Replica } from '../../replica/replica.js';
+import type { Store } from '../../replica/store.js';
+
+const pageBytes = 4 * 2 ** 20;
+
+/** `source` is this node's replica of the log that the new one belongs to. Throws UNAVAILABLE while it lags. */
+export async function writeMachineLog(
+  environment: LineageEnvironment,
+  directory: string,
+  source: Replica,
+  signal: AbortSignal,
+): Promise<void> {
+  const { disk } = environment;
+  const { store } = source.control;
+  await removeAttempt(disk, directory);
+  if (!hasLeavingMachines(store.tip)) return bootstrap(environment, directory, source);
+  const { role } = store.committed;
+  if (
+    role?.holds !== 'entries' ||
+    !isSeparating({ role }) ||
+    store.durableOffset <= role.recordsEnd
+  )
+    throw new LogLogError('UNAVAILABLE', 'this node lacks the last records of the state machines');
+  const shortage = await shortageOf(disk, store, role.recordsEnd);
+  if (shortage !== undefined) throw shortage;
+  try {
+    await copy(environment, directory, source, role.recordsEnd, signal);
+  } catch (error) {
+    // The part would occupy space that the other logs need.
+    if (error instanceof LogLogError && error.code === 'RESOURCE_EXHAUSTED')
+      await removeAttempt(disk, directory);
+    throw error;
+  }
+}
+
+/**
+ * Delays the start of a node whose default log has machines, until its disk can hold their copy. The node does not vote
+ * meanwhile, so no version is raised by a quorum that could not complete the migration.
+ */
+export async function awaitSpaceForCopy(
+  { disk, clock }: Pick<LineageEnvironment, 'disk' | 'clock'>,
+  defaultLog: Replica,
+  logger: Logger,
+): Promise<void> {
+  const { store, driver } = defaultLog.control;
+  if (driver.membership.version >= oldestPeerVersion || !hasLeavingMachines(store.tip)) return;
+  const space = new DiskSpace(clock, (reason) => {
+    if (reason !== null) logger.warn({ reason }, 'disk is full; waiting for space to start');
+  });
+  await space.retry(async () => {
+    const shortage = await shortageOf(disk, store, store.endOffset);
+    if (shortage !== undefined) throw shortage;
+  });
+}
+
+/** The ballast is released if that suffices. */
+async function shortageOf(disk: Disk, store: Store, end: number): Promise<DiskError | undefined> {
+  const { directory, format } = store.files;
+  const neededBytes = end - startOf(store) + 2 * reservedBytes(format.segmentBytesMax);
+  const freeBytes = await disk.freeBytes(directory);
+  if (freeBytes >= neededBytes) return undefined;
+  const ballastBytes = (await disk.lengthOf(join(directory, ballastName))) ?? 0;
+  if (freeBytes + ballastBytes >= neededBytes) {
+    await removeFiller(disk, directory, ballastName);
+    return undefined;
+  }
+  const sizes = `the node needs at least ${formatSize(neededBytes)} of free space, and has ${formatSize(freeBytes)}`;
+  return new DiskError(
+    'ENOSPC',
+    `streams, keys, jobs and state machines must be copied to a log of their own; ${sizes}`,
+  );
+}
+
+/** The segment that has the lowest cursor of a machine, or the oldest pack of tiered streams that is still local. */
+function startOf({ log, tip }: Store): number {
+  const end = tip.role?.holds === 'entries' ? tip.role.recordsEnd - 1 : tip.endOffset;
+  const held = [...tip.cursors].flatMap(([name, offset]) => (isProtected(name) ? offset : []));
+  const lowest = Math.min(end, ...held);
+  return log.segments.findLast((start) => start <= lowest) ?? log.firstOffset;
+}
+
+async function removeAttempt(disk: Disk, directory: string): Promise<void> {
+  const names = (await disk.list(directory)).filter((name) => name !== labelFileName);
+  for (const name of names) await disk.removeTree(join(directory, name));
+  if (names.length > 0) await disk.syncDirectory(directory);
+}
+
+async function bootstrap(
+  { disk, random }: LineageEnvironment,
+  directory: string,
+  { identity }: Replica,
+): Promise<void> {
+  const { nodeId } = identity;
+  const promises = { term: 0, vote: null, admitted: firstIncarnation };
+  await (await HardState.create(disk, directory, promises)).close();
+  await saveIdentity(disk, directory, {
+    ...identity,
+    lineage: drawNumber(random),
+    members: [nodeId],
+    founders: { [nodeId]: random.bytes(16).toString('hex') },
+    incarnation: firstIncarnation,
+    bootstrapVersion: peerVersions.max,
+  });
+}
+
+async function copy(
+  environment: LineageEnvironment,
+  directory: string,
+  { control, identity }: Replica,
+  end: number,
+  signal: AbortSignal,
+): Promise<void> {
+  const { store, history, trimmer } = control;
+  const { archive, cursors, firstOffset } = store.committed;
+  const start = startOf(store);
+  // Older packs are only in the source's archive. The new log copies them from there, as a restored one does.
+  const isEvicted = ([name, offset]: readonly [string, number]): boolean =>
+    referenceCursors.test(name) && Math.max(offset, firstOffset) < start;
+  const keepsArchive = archive !== null && [...cursors].some(isEvicted);
+  const batches: OwnBatch[] = [['archive', archiveBody(keepsArchive ? archive : null)]];
+  if (start > 0) {
+    const parts = (await trimmer.baseAt(start))?.parts ?? [await history.base(start)];
+    await saveBase(environment.disk, directory, { offset: start, parts });
+    if (!keepsArchive)
+      batches.push(['trim', trimBody({ offset: start, digest: digestOfBase(parts) })]);
+  }
+  const log = await OfflineLog.open(environment, directory, identity);
+  try {
+    await log.start();
+    for (let offset = start; offset < end;) {
+      signal.throwIfAborted();
+      const page = await history.read(offset, pageBytes, end);
+      await log.append(batchesOf(page));
+      log.store.commit(page.next);
+      offset = page.next;
+    }
+  } finally {
+    await log.close();
+  }
+  const sourceLineage = identity.lineage;
+  await beginRestoredLineage(environment, directory, identity, {
+    completesUpgrade: true,
+    firstBatches: (lineage) => [
+      ['role', roleBody({ holds: 'machines', copied: { lineage, sourceLineage } })],
+      ...batches,
+    ],
+  });
+}
