@@ -6,6 +6,7 @@ import { parseTimeOrAge } from '../../common/parse/time.js';
 import { LogLogError } from '../../proto/errors.js';
 import { isConsumerCursor } from '../../proto/protective-cursors.js';
 import { checkName } from '../arguments.js';
+import { checkReaderRelease } from '../earlier-copy.js';
 
 /** Options of `client.read`. Without any, it reads from the start of the log to its current end. */
 export interface ReadOptions {
@@ -81,6 +82,7 @@ const readOptionTypes: OptionTypes<ReadOptions> = {
 
 export function checkReadOptions(options: ReadOptions): void {
   checkOptions('read', options, readOptionTypes);
+  checkReaderRelease(options);
   const starts = (['from', 'since', 'last'] as const).filter((name) => options[name] !== undefined);
   if (starts.length > 1) {
     const message = `options ${starts.join(' and ')} of read each set where it begins; pass only one of them`;

@@ -1,7 +1,9 @@
 /** The last release and the current code refuse each other, and name both releases and the remedy. */
 import { spawn } from 'node:child_process';
+import { Readable } from 'node:stream';
 import t from 'tap';
-import { connect } from '../../index.js';
+import { quiet } from '../../common/logger.js';
+import { connect, open } from '../../index.js';
 import { packageVersion } from '../../proto/generated.js';
 import { until } from '../support/host-process.js';
 import { ProcessCluster } from '../support/process-cluster.js';
@@ -35,6 +37,29 @@ t.test('at the peer handshake, and at the first status of a client', async (t) =
   t.match(node.output, refusal);
 });
 
+t.test('at the first stream write of its client, which can still use the log', async (t) => {
+  const directory = await temporaryDirectory(t);
+  await using server = await open({ directory, listen: '127.0.0.1:0', handleSignals: false });
+  await server.streams.create('orders', { contentType: 'text/plain' });
+  const client = run(
+    t,
+    '--input-type=module',
+    '--eval',
+    `const { open } = await import(${JSON.stringify(moduleUrl(previous, 'index.js'))});
+    const { client, streams, close } = await open({ cluster: ${JSON.stringify(server.node?.address)} });
+    const print = (call) => call.then(() => 'done', (error) => error.message).then(console.log);
+    await print(client.append('entry'));
+    await print(streams.append('orders', 'tea'));
+    await print(streams.consume('billing', { prefix: 'orders' }, () => {}));
+    await close();
+    console.log('closed');`,
+  );
+  await until('the end of the client', () => client.output.includes('closed'));
+  const refusal = `this client runs LogLog ${lastVersion} or earlier, and the node runs ${packageVersion}; upgrade the client`;
+  t.same(client.output.split('\n'), ['done', `orders: ${refusal}`, refusal, 'closed', '']);
+  t.same(await Readable.from(server.streams.read('orders')).toArray(), [], 'nothing is stored');
+});
+
 for (const [owner, other] of [
   [previous, current],
   [current, previous],
@@ -62,4 +87,19 @@ for (const [owner, other] of [
     const { length } = first.output;
     await until('a further write of the owner', () => first.output.length > length);
     t.match(first.output, /^(count \d+\n)+$/);
+  });
+
+for (const [owner, other] of [
+  [previous, current],
+  [current, previous],
+] as const)
+  t.test(`in a process whose instance belongs to a copy of ${owner.name}`, async (t) => {
+    const options = { directory: await temporaryDirectory(t), handleSignals: false, logger: quiet };
+    const { client, keys, close } = await owner.library.open(options);
+    const refusal = { code: 'PROTOCOL_VERSION', message: packageVersion };
+    await t.rejects(other.library.open(options), refusal);
+    await t.rejects(other.library.Machine.open(client, { name: 'counter', apply() {} }), refusal);
+    await t.rejects(other.library.Streams.open(client), refusal);
+    t.equal((await keys.increment('count')).value, 1, 'the instance keeps working');
+    await close();
   });
