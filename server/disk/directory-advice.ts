@@ -1,8 +1,10 @@
 /** Explains a data directory that cannot be written, which in a container usually means that no volume was named. */
 import { asLogLogError } from '../../proto/errors.js';
+import { settingTable } from '../../common/settings/table.js';
 import { systemCodeOf } from '../../common/system-codes.js';
 import type { Disk } from './disk.js';
 import { DiskError } from './disk.js';
+import { neededSpace } from './reserved-space.js';
 
 const remedy = 'mount a writable volume there, or set directory (--data, LOGLOG_DATA) to one';
 
@@ -12,6 +14,12 @@ export async function makeDataDirectory(disk: Disk, directory: string): Promise<
     await disk.makeDirectory(directory, 'private');
   } catch (error) {
     const code = error instanceof DiskError ? error.systemCode : '';
+    if (code === 'ENOSPC' || code === 'EDQUOT') {
+      // No segment size needs more than the default one.
+      const needed = neededSpace(settingTable.segmentBytesMax.integer.default, 1);
+      const message = `cannot create data directory ${directory}: ${code}, the disk is full; ${needed}`;
+      throw new DiskError(code, message, error);
+    }
     if (code !== 'EROFS' && code !== 'EACCES') throw error;
     const reason =
       code === 'EROFS' ? 'the file system is read-only' : 'this user may not write to its parent';

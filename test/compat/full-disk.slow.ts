@@ -8,7 +8,7 @@ import t from 'tap';
 import { sized } from '../support/sizes.js';
 import { temporaryDirectory } from '../support/temporary.js';
 import { canMount } from '../system/nemesis/namespace.js';
-import { isAtLeast, lastVersion, versions } from './releases.js';
+import { current, isAtLeast, lastVersion, versions } from './releases.js';
 import type { Jobs } from './stored-embedded.js';
 import { checkEmbedded } from './stored-embedded.js';
 import { expectedIn, unpack } from './stored-release.js';
@@ -35,4 +35,15 @@ t.test('a new directory waits for the space that it names', { skip }, async (t) 
   const directory = join(await temporaryDirectory(t), 'data');
   await mkdir(directory);
   t.same(await startOnFullDisk(directory, 64 * 2 ** 20), { neededMiB: 48, value: 'the full disk' });
+});
+
+t.test('a directory that cannot be created names the space too', { skip }, async (t) => {
+  const volume = await temporaryDirectory(t);
+  const script =
+    'mount -t tmpfs -o size=64k full "$0"; cat /dev/zero >"$0/filler"; ' +
+    '"$1" "$2" serve --id n1 --cluster-name full --data "$0/data" --listen 127.0.0.1:0';
+  const command = ['-rm', 'sh', '-c', script, volume, process.execPath, current.program];
+  await t.rejects(promisify(execFile)('unshare', command), {
+    message: /RESOURCE_EXHAUSTED .* the node needs at least 48 MiB of free space/,
+  });
 });
