@@ -103,3 +103,9 @@ for (const [owner, other] of [
     t.equal((await keys.increment('count')).value, 1, 'the instance keeps working');
     await close();
   });
+
+t.test('on a stopped directory that this release has created', async (t) => {
+  const options = { directory: await temporaryDirectory(t), handleSignals: false };
+  await (await open(options)).close();
+  await t.rejects(previous.library.open(options), { code: 'FORMAT_UNKNOWN' });
+});

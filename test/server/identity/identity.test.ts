@@ -5,7 +5,7 @@ import {
   repairIdentity,
   saveIdentity,
 } from '../../../server/identity/identity.js';
-import { createSlots } from '../../../server/disk/slot-file.js';
+import { createSlots, readSlots } from '../../../server/disk/slot-file.js';
 import { atEveryCrash } from '../disk/crash-points.js';
 import { MemoryDisk } from '../../../testing/memory-disk.js';
 import { someIdentity } from './identity-fixture.js';
@@ -39,6 +39,19 @@ t.test('an identity is loaded as it was saved', async (t) => {
   t.equal(await loadIdentity(disk, '/data'), undefined);
   await saveIdentity(disk, '/data', someIdentity);
   t.same(await loadIdentity(disk, '/data'), someIdentity);
+});
+
+t.test('only a cluster that began at version 14 or later has format version 3', async (t) => {
+  for (const [bootstrapVersion, version] of [
+    [13, 2],
+    [14, 3],
+  ] as const) {
+    const [disk, identity] = [await emptyDisk(), { ...someIdentity, bootstrapVersion }];
+    await saveIdentity(disk, '/data', identity);
+    await repairIdentity(disk, '/data');
+    t.same(await readSlots(disk, '/data', { ...format, version }), identity);
+    t.same(await loadIdentity(disk, '/data'), identity);
+  }
 });
 
 t.test('the identity of the largest cluster fits into a slot', async (t) => {
@@ -192,8 +205,8 @@ t.test('a file cut short is repaired if one copy is intact', async (t) => {
 
 t.test('an unknown format version is rejected', async (t) => {
   const disk = await emptyDisk();
-  await createSlots(disk, '/data', { ...format, version: 3 }, { anything: true });
-  await t.rejects(loadIdentity(disk, '/data'), { code: 'FORMAT_UNKNOWN', message: 'version 3' });
+  await createSlots(disk, '/data', { ...format, version: 4 }, { anything: true });
+  await t.rejects(loadIdentity(disk, '/data'), { code: 'FORMAT_UNKNOWN', message: 'version 4' });
 });
 
 t.test('another file in the same format is not taken for an identity', async (t) => {

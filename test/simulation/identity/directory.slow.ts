@@ -355,7 +355,7 @@ t.test('a founder that crashes and finds the others running is still one', async
 
 t.test('an unknown format version is rejected, and nothing is overwritten', async (t) => {
   const disk = await someNode();
-  const newer = { fileName: 'identity', magic: 'LLid', version: 3 };
+  const newer = { fileName: 'identity', magic: 'LLid', version: 4 };
   await createSlots(disk, directory, newer, { anything: true });
   const found = disk.contentOf(identityPath);
   await t.rejects(start(disk, {}, member), { code: 'FORMAT_UNKNOWN' });
