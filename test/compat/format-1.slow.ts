@@ -21,7 +21,7 @@ import {
 } from '../../server/log/segment.js';
 import { listSegments } from '../../server/log/segment-files.js';
 import { TruncationRecord } from '../../server/log/truncation.js';
-import { openFormat1 } from '../../server/offline/format-1.js';
+import { openFormat1 } from '../../server/offline/format-1/reader.js';
 import { MemoryDisk } from '../../testing/memory-disk.js';
 import { Shell } from '../cli/shell.js';
 import { freeBasePort } from '../support/ports.js';

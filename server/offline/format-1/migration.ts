@@ -6,27 +6,27 @@
  * and Raft reconciles lagging or divergent nodes as after any restart.
  */
 import { join } from 'node:path';
-import type { Batch, BatchKind, Chain } from '../../proto/batch.js';
-import { batchEnd, buildBatch, genesisChain } from '../../proto/batch.js';
-import { LogLogError } from '../../proto/errors.js';
-import { entryLengthBytes, headerBytes } from '../../proto/limits.js';
-import type { Disk } from '../disk/disk.js';
-import { createSlots } from '../disk/slot-file.js';
-import type { OfflineEnvironment } from './offline-log.js';
-import { OfflineLog } from './offline-log.js';
-import { ownProposal } from '../replica/proposal.js';
-import { checkEmpty } from '../identity/directory.js';
-import { HardState } from '../identity/hard-state.js';
-import { saveIdentity } from '../identity/identity.js';
-import { hasIdentityOf, placeholderIdentity } from '../identity/migration-state.js';
-import { membershipBody } from '../log/membership-body.js';
-import { segmentsIn } from '../log/segment.js';
-import { removeSegmentsBefore } from '../log/segment-files.js';
-import { foundedBy, withIncarnation } from '../raft/membership.js';
-import { foundingVersion } from '../raft/types.js';
-import type { Membership } from '../raft/types.js';
-import type { Format1Batch, Format1Directory } from './format-1.js';
-import { format1Batches, openFormat1 } from './format-1.js';
+import type { Batch, BatchKind, Chain } from '../../../proto/batch.js';
+import { batchEnd, buildBatch, genesisChain } from '../../../proto/batch.js';
+import { LogLogError } from '../../../proto/errors.js';
+import { entryLengthBytes, headerBytes } from '../../../proto/limits.js';
+import type { Disk } from '../../disk/disk.js';
+import { createSlots } from '../../disk/slot-file.js';
+import type { OfflineEnvironment } from '../offline-log.js';
+import { OfflineLog } from '../offline-log.js';
+import { ownProposal } from '../../replica/proposal.js';
+import { checkEmpty } from '../../identity/directory.js';
+import { HardState } from '../../identity/hard-state.js';
+import { saveIdentity } from '../../identity/identity.js';
+import { hasIdentityOf, placeholderIdentity } from '../../identity/migration-state.js';
+import { membershipBody } from '../../log/membership-body.js';
+import { segmentsIn } from '../../log/segment.js';
+import { removeSegmentsBefore } from '../../log/segment-files.js';
+import { foundedBy, withIncarnation } from '../../raft/membership.js';
+import { foundingVersion } from '../../raft/types.js';
+import type { Membership } from '../../raft/types.js';
+import type { Format1Batch, Format1Directory } from './reader.js';
+import { format1Batches, openFormat1 } from './reader.js';
 
 /** Rows `old,new` in ascending order. An offset moves by the same amount as the last row at or before it. */
 const offsetMapName = 'offset-map.csv';

@@ -5,17 +5,17 @@
 import { hash } from 'node:crypto';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import { LogLogError } from '../../proto/errors.js';
-import { bodyBytesMax, groupBytesMax } from '../../proto/limits.js';
-import type { Disk } from '../disk/disk.js';
-import { asCount, asFields, asList, asText } from '../disk/json-file.js';
-import { readSlots } from '../disk/slot-file.js';
-import type { TermAndVote } from '../identity/hard-state.js';
-import { HardState } from '../identity/hard-state.js';
-import type { Identity } from '../identity/identity.js';
-import { loadIdentity } from '../identity/identity.js';
-import { format1Identity, hasIdentityOf } from '../identity/migration-state.js';
-import { isBlank, isUnfinished } from '../log/corruption.js';
+import { LogLogError } from '../../../proto/errors.js';
+import { bodyBytesMax, groupBytesMax } from '../../../proto/limits.js';
+import type { Disk } from '../../disk/disk.js';
+import { asCount, asFields, asList, asText } from '../../disk/json-file.js';
+import { readSlots } from '../../disk/slot-file.js';
+import type { TermAndVote } from '../../identity/hard-state.js';
+import { HardState } from '../../identity/hard-state.js';
+import type { Identity } from '../../identity/identity.js';
+import { loadIdentity } from '../../identity/identity.js';
+import { format1Identity, hasIdentityOf } from '../../identity/migration-state.js';
+import { isBlank, isUnfinished } from '../../log/corruption.js';
 import {
   corrupt,
   fileHeaderBytes,
@@ -23,10 +23,10 @@ import {
   Preallocation,
   sectorBytes,
   segmentsIn,
-} from '../log/segment.js';
-import type { SegmentWindow } from '../log/segment-files.js';
-import { listSegments, openWindow } from '../log/segment-files.js';
-import { TruncationRecord } from '../log/truncation.js';
+} from '../../log/segment.js';
+import type { SegmentWindow } from '../../log/segment-files.js';
+import { listSegments, openWindow } from '../../log/segment-files.js';
+import { TruncationRecord } from '../../log/truncation.js';
 
 const headerBytes = 96;
 const fieldAt = {
