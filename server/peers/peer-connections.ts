@@ -68,6 +68,9 @@ export const rivalCloseCode = 4002;
 /** A close frame has room for 123 bytes of reason; cutting may leave one character of 3 bytes. */
 const reasonBytesMax = 120;
 
+/** How many reasons for rejections are remembered, so that several rejected nodes do not flood the log in turn. */
+const rejectionsMax = 64;
+
 export const pingIntervalMs = 500;
 
 /** A connection is congested after this many ping intervals with a backlog, and is then kept for `congestedIntervals`. */
@@ -102,7 +105,8 @@ export class PeerAcceptor {
   readonly #peerEnds = new Set<string>();
   /** The total size of the messages that were given to a connection. */
   bytesSent = 0;
-  #lastRejection = '';
+  /** The reasons for rejections that were logged since a node last connected. */
+  readonly #rejections = new Set<string>();
 
   constructor(
     options: ConnectionOptions,
@@ -226,9 +230,10 @@ export class PeerAcceptor {
 
   /** A rejected node dials again and again, so each reason is logged once. */
   #reject(websocket: WebSocket, closeCode: number, reason: string): void {
-    const level = reason === this.#lastRejection ? 'debug' : 'warn';
+    const level = this.#rejections.has(reason) ? 'debug' : 'warn';
     this.#options.logger[level]({ reason }, 'rejected a node');
-    this.#lastRejection = reason;
+    if (level === 'warn' && this.#rejections.size === rejectionsMax) this.#rejections.clear();
+    this.#rejections.add(reason);
     const shown = Buffer.from(reason).subarray(0, reasonBytesMax).toString();
     websocket.close(closeCode, shown);
   }
@@ -244,6 +249,7 @@ export class PeerAcceptor {
     websocket.send(encodePeerHello(helloOf(this.#options)));
     this.#connections.set(nodeId, websocket);
     this.#hellos.set(nodeId, hello);
+    this.#rejections.clear();
     websocket.once('close', () => this.#drop(nodeId, websocket));
     if (clientAddress !== '') this.#handlers.onAddress(nodeId, clientAddress);
     this.#handlers.onLink(nodeId, incarnation);

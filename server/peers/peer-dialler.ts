@@ -13,6 +13,7 @@ import {
   encodePeerHello,
   helloOf,
   mismatch,
+  rejectionBy,
 } from './peer-codec.js';
 import type { ConnectionOptions } from './peer-connections.js';
 import {
@@ -170,7 +171,8 @@ export class PeerDialler {
       if (this.#closed) return;
       if (hello !== undefined) this.#absentSinceMs = clock.monotonicMs();
       if (code === rejectedCloseCode || code === rivalCloseCode) {
-        problem = { type: 'rejection', reason: reason.toString() };
+        const text = rejectionBy(this.#peer, reason.toString(), this.#options.nodeId);
+        problem = { type: 'rejection', reason: text };
       }
       if (code === rivalCloseCode)
         this.#handlers.onRival(`${reason.toString()} (says ${this.#peer})`);

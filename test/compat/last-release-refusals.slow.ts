@@ -33,8 +33,12 @@ t.test('at the peer handshake, and at the first status of a client', async (t) =
   const args = [...cluster.argumentsOf(cluster.process('n1').plan), '--log-level', 'warn'];
   const node = run(t, current.program, ...args);
   const refusal = `runs LogLog ${lastVersion} or earlier, n1 runs ${packageVersion}; stop all nodes`;
-  await until('the refusal', () => node.output.includes(refusal));
-  t.match(node.output, refusal);
+  const linesWith = (message: string): string[] =>
+    node.output.split('\n').filter((line) => line.includes(`"msg":"${message}"`));
+  for (const message of ['rejected a node', 'no connection to a peer']) {
+    await until(`both peers in '${message}'`, () => linesWith(message).length >= 2);
+    for (const line of linesWith(message)) t.match(line, refusal);
+  }
 });
 
 t.test('at the first stream write of its client, which can still use the log', async (t) => {

@@ -159,6 +159,21 @@ for (const { what, changes, reason } of strangers) {
   });
 }
 
+t.test('two rejected nodes that dial in turn are logged once each', async (t) => {
+  const levels: string[] = [];
+  const record = (level: string) => (_fields: object, message: string) =>
+    void (message === 'rejected a node' && levels.push(level));
+  const logger = { ...quiet, warn: record('warn'), debug: record('debug') };
+  const [a] = await startAll(t, ['a'], () => ({ logger }));
+  for (const nodeId of ['b', 'c', 'b', 'c']) {
+    const websocket = new WebSocket(`ws://${a?.transport.address}`);
+    await once(websocket, 'open');
+    websocket.send(encodePeerHello({ ...hello, nodeId, lineage: 8 }));
+    await once(websocket, 'close');
+  }
+  t.same(levels, ['warn', 'warn', 'debug', 'debug']);
+});
+
 t.test('a node at the address of another one is not taken for that one', async (t) => {
   const reasons: string[] = [];
   const logger = {
