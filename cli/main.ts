@@ -2,6 +2,7 @@
 /** The entry point of the command line. It registers the commands, which are in commands/ and serve/. */
 import { Command, CommanderError } from 'commander';
 import { checkSpelling, credentialSettings } from '../common/parse/setting-names.js';
+import { removedCommand } from '../common/removed-names.js';
 import { LogLogError } from '../proto/errors.js';
 import { packageVersion } from '../proto/generated.js';
 import { examples } from './shared/command-options.js';
@@ -134,13 +135,15 @@ async function main(args: readonly string[]): Promise<number> {
     });
     return exitCodes.done;
   } catch (error) {
-    const known = error instanceof CommanderError ? usageError(error) : error;
+    const known = error instanceof CommanderError ? usageError(error, args) : error;
     reportError(known, args.includes('--json'));
     return exitCodeOf(known);
   }
 }
 
-function usageError({ code, message }: CommanderError): LogLogError {
+function usageError({ code, message }: CommanderError, args: readonly string[]): LogLogError {
+  const removal = removedCommand(args);
+  if (removal !== undefined) return new LogLogError('CONFIG_INVALID', removal);
   const isHelp = code === 'commander.help';
   const text = isHelp ? 'no command given; choose one above' : message.replace(/^error: /, '');
   return new LogLogError('CONFIG_INVALID', text.replace('\n(Did you mean', ' (Did you mean'));

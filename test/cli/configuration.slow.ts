@@ -60,7 +60,7 @@ async function configured(t: Test, { args = [], variables = {}, file }: Given) {
 }
 
 t.test('every flag of serve is also a variable and a key, with the same meaning', async (t) => {
-  const about = new Set(['config', 'check', 'new-cluster']);
+  const about = new Set(['config', 'check']);
   const options = serveCommand().options.filter((option) => !about.has(option.name()));
   t.ok(options.length > 20, 'there are such flags');
   for (const option of options) {
