@@ -113,3 +113,11 @@ t.test('on a stopped directory that this release has created', async (t) => {
   await (await open(options)).close();
   await t.rejects(previous.library.open(options), { code: 'FORMAT_UNKNOWN' });
 });
+
+t.test('on a stopped directory that this release has opened, however briefly', async (t) => {
+  const options = { directory: await temporaryDirectory(t), handleSignals: false };
+  await (await previous.library.open(options)).close();
+  // The first heartbeat follows after a tenth of the election timeout.
+  await (await open({ ...options, electionTimeoutMs: 600_000 })).close();
+  await t.rejects(previous.library.open(options), { code: 'FORMAT_UNKNOWN' });
+});

@@ -249,7 +249,7 @@ export const raftMutations: readonly Mutation[] = [
     'questions go round',
     'read-before-commit',
     'answers before it has committed in its term',
-    ['core.state.log.commitOffset <= leader.startOffset', 'false'],
+    ['core.state.log.commitOffset <= leader.startOffset', 'false', 'serveReads'],
   ),
   breaks('questions go round', 'read-joins-round', 'answers by a round begun before the question', [
     'waiting.push(read)',
