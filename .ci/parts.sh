@@ -13,7 +13,7 @@ parts=(
 # The parts that run the slow tests of some folders.
 declare -A folders=(
   [simulated-log]='test/simulation/archive test/simulation/checker test/simulation/client test/simulation/cluster
-    test/simulation/identity test/simulation/log test/simulation/logs test/simulation/model
+    test/simulation/identity test/simulation/log test/simulation/logs test/simulation/migration test/simulation/model
     test/simulation/operator test/simulation/raft test/simulation/repair test/simulation/replica'
   [simulated-features]='test/simulation/cli test/simulation/directory test/simulation/disasters test/simulation/machine
     test/simulation/liveness test/simulation/order test/simulation/records test/simulation/space test/simulation/streams'

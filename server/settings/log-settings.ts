@@ -15,8 +15,6 @@ export interface LogSettings extends Integers {
   /** The failure domain of the node, in lower case. */
   readonly zone?: string;
   readonly directory: string;
-  /** The data directory of the node. Absent for the default log, whose directory that is. */
-  readonly nodeDirectory?: string;
   /** Peer addresses. They take precedence over those in the log. */
   readonly peers: ReadonlyMap<NodeId, string>;
   /** The nodes that bootstrap the log, sorted; empty for a node that joins it. */

@@ -49,7 +49,7 @@ export const archiveMutations: readonly Mutation[] = [
     'Archiver',
   ]),
   breaks(policy, 'retention-by-own-flag', "deletes entries by one node's options", [
-    'settings.name !== undefined || own === unlimited[name]',
+    '!hasNodeLimits(settings) || own === unlimited[name]',
     'true',
     'RetentionLimits',
   ]),

@@ -58,8 +58,8 @@ export const consumerMutations: readonly Mutation[] = [
     'LogSearch',
   ]),
   breaks(start, 'last-counts-beyond-to', 'counts the rest of the batch at `to`', [
-    'entry.offset < to && isCounted(entry)',
-    'isCounted(entry)',
+    'entry.offset < to && !isOldRecord(entry, this.#recordsEnd)',
+    '!isOldRecord(entry, this.#recordsEnd)',
     'LogSearch',
   ]),
   breaks(start, 'short-read-reads-ahead', 'requests four pages for one entry', [

@@ -26,6 +26,7 @@ export const machineMutations: readonly Mutation[] = [
   breaks('commands are applied once', 'any-name', 'applies the commands of other machines', [
     '!startsWith(entry, this.#start)',
     'false',
+    'CommandCodec',
   ]),
   breaks(
     'commands are applied once',

@@ -32,8 +32,8 @@ export const memberMutations: readonly Mutation[] = [
     'answered-half-way',
     'says that the voters have changed while the old ones still decide with them',
     [
-      "state.type === 'done'",
-      "(state.type === 'done' || state.type === 'pending')",
+      "if (state.type === 'done')",
+      "if (state.type === 'done' || state.type === 'pending')",
       'MemberRequests',
     ],
   ),

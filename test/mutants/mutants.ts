@@ -28,6 +28,7 @@ import { scheduleMutations } from './schedule-mutants.js';
 import { shortcutMutations } from './shortcut-mutants.js';
 import { serverMutations } from './server-mutants.js';
 import { streamMutations } from './stream-mutants.js';
+import { migrationMutations } from './migration-mutants.js';
 import { streamSpaceMutations } from './stream-space-mutants.js';
 import { carelessMutations, copyMutations, directoryMutations } from './careless-mutants.js';
 import { takeoverMutations } from './takeover-mutants.js';
@@ -320,6 +321,12 @@ export const areas: readonly Area[] = [
       'simulation/space/reclaiming.slow.js',
       'simulation/space/full-disk.slow.js',
     ],
+  },
+  {
+    name: 'migration',
+    mutations: migrationMutations,
+    isCore: false,
+    tests: ['simulation/migration/steps.slow.js', 'simulation/logs/reserved-log.slow.js'],
   },
   {
     name: 'progress',

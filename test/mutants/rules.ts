@@ -104,6 +104,11 @@ export const rules = {
   'limits drop the oldest appends': 'whole, no more and no fewer than they must',
   'the store follows live streams':
     'keys go when nothing needs them, also in an idle log, and no earlier',
+  'a log holds entries or machines': 'never both, and a reader gets exactly what was appended',
+  'machines move whole':
+    'the machines of an earlier release reach their new log with all of their state',
+  'the reserved log follows the members':
+    'a change of voters is complete in both logs when it returns',
   'reclaiming loses nothing':
     'only entries of machines go, after a snapshot, and only if the policy says so',
   'space follows live data':

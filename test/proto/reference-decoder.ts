@@ -44,6 +44,7 @@ const batchKinds = {
   logs: 9,
   space: 10,
   roll: 11,
+  role: 12,
 } as const;
 const kindNames = new Map<number, BatchKind>(
   Object.entries(batchKinds).map(([name, value]) => [value, name as BatchKind]),

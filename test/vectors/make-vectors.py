@@ -11,7 +11,7 @@ import struct
 import zlib
 
 here = pathlib.Path(__file__).parent
-kinds = {"data": 1, "noop": 2, "open": 3, "fence": 4, "membership": 5, "trim": 6, "cursor": 7, "archive": 8, "logs": 9, "space": 10, "roll": 11}
+kinds = {"data": 1, "noop": 2, "open": 3, "fence": 4, "membership": 5, "trim": 6, "cursor": 7, "archive": 8, "logs": 9, "space": 10, "roll": 11, "role": 12}
 header_size = 160
 largest_integer = 2**53 - 1
 
@@ -77,6 +77,7 @@ def log(genesis):
         ([b"[]"], "logs", 3, start + 5006, {}),
         ([b'{"reclaims":true,"from":0,"to":1048576}'], "space", 3, start + 5007, {}),
         ([], "roll", 3, start + 5008, {}),
+        ([b'{"holds":"entries","recordsEnd":1048576,"obsolete":{"from":0,"to":4096}}'], "role", 3, start + 5009, {}),
     ]
     chain, offset = genesis, 0
     for entries, kind, term, time, rest in rows:

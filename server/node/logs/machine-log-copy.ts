@@ -23,6 +23,7 @@ import { archiveBody } from '../../log/archive-state.js';
 import { digestOfBase, saveBase } from '../../log/base.js';
 import { batchesOf } from '../../log/recent.js';
 import { hasLeavingMachines, isSeparating, roleBody } from '../../log/role.js';
+import { segmentsIn } from '../../log/segment.js';
 import { trimBody } from '../../log/trim.js';
 import type { LineageEnvironment, OwnBatch } from '../../offline/lineage.js';
 import { beginRestoredLineage } from '../../offline/lineage.js';
@@ -78,22 +79,26 @@ export async function awaitSpaceForCopy(
     if (reason !== null) logger.warn({ reason }, 'disk is full; waiting for space to start');
   });
   await space.retry(async () => {
-    const shortage = await shortageOf(disk, store, store.endOffset);
+    const { directory } = store.files;
+    const ballastBytes = (await disk.lengthOf(join(directory, ballastName))) ?? 0;
+    const shortage = await shortageOf(disk, store, store.endOffset, ballastBytes);
     if (shortage !== undefined) throw shortage;
   });
+  // The node creates it again when the machines have moved.
+  await removeFiller(disk, store.files.directory, ballastName);
 }
 
-/** The ballast is released if that suffices. */
-async function shortageOf(disk: Disk, store: Store, end: number): Promise<DiskError | undefined> {
+async function shortageOf(
+  disk: Disk,
+  store: Store,
+  end: number,
+  releasedBytes = 0,
+): Promise<DiskError | undefined> {
   const { directory, format } = store.files;
-  const neededBytes = end - startOf(store) + 2 * reservedBytes(format.segmentBytesMax);
+  const neededBytes =
+    end - startOf(store) + 2 * reservedBytes(format.segmentBytesMax) - releasedBytes;
   const freeBytes = await disk.freeBytes(directory);
   if (freeBytes >= neededBytes) return undefined;
-  const ballastBytes = (await disk.lengthOf(join(directory, ballastName))) ?? 0;
-  if (freeBytes + ballastBytes >= neededBytes) {
-    await removeFiller(disk, directory, ballastName);
-    return undefined;
-  }
   const sizes = `the node needs at least ${formatSize(neededBytes)} of free space, and has ${formatSize(freeBytes)}`;
   return new DiskError(
     'ENOSPC',
@@ -111,7 +116,8 @@ function startOf({ log, tip }: Store): number {
 
 async function removeAttempt(disk: Disk, directory: string): Promise<void> {
   const names = (await disk.list(directory)).filter((name) => name !== labelFileName);
-  for (const name of names) await disk.removeTree(join(directory, name));
+  for (const path of names.map((name) => join(directory, name)))
+    await (path === segmentsIn(directory) ? disk.removeTree(path) : disk.remove(path));
   if (names.length > 0) await disk.syncDirectory(directory);
 }
 

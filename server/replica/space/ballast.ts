@@ -8,24 +8,20 @@ import { reservedBytes } from '../../disk/reserved-space.js';
 
 export class Ballast {
   readonly #store: Store;
-  readonly #directory: string;
   /** Undefined until the file has been created or removed by this process. */
   #exists: boolean | undefined;
   #work: Promise<void> | undefined;
 
-  /** `directory` is the data directory of the node. */
-  constructor(store: Store, directory: string) {
-    this.#directory = directory;
+  constructor(store: Store) {
     this.#store = store;
   }
 
-  /** Call after each measurement. Rejects with DiskError. */
-  async review(freeBytes: number, hasMachines: boolean): Promise<void> {
-    const { disk, format } = this.#store.files;
-    const directory = this.#directory;
+  /** Call after each measurement, with the end offset of the reserved log. Rejects with DiskError. */
+  async review(freeBytes: number, machineLogEnd: number): Promise<void> {
+    const { disk, directory, format } = this.#store.files;
     const reserved = reservedBytes(format.segmentBytesMax);
     const bytes = 2 * reserved;
-    const isWanted = hasMachines && this.#store.endOffset > reserved && freeBytes > 4 * bytes;
+    const isWanted = machineLogEnd > reserved && freeBytes > 4 * bytes;
     if (this.#work !== undefined) return;
     if (freeBytes < reserved && this.#exists !== false) {
       this.#exists = false;

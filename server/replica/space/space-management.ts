@@ -69,7 +69,7 @@ export class SpaceManagement {
     this.reclaimer = reclaimer;
     this.removals = new RemovalLoop({ ...common, policies: [this.retention, reclaimer], onFailed });
     this.usage = new SpaceUsage({ ...common, reclaimer });
-    this.ballast = new Ballast(store, settings.nodeDirectory ?? settings.directory);
+    this.ballast = new Ballast(store);
     const isStuck = (): boolean => orderer.stalled !== null && driver.role.leader !== null;
     this.previousLog = new PreviousLogKeeper({ clock, store, isStuck, logger, onFailed });
     const { lineage } = directory.identity;

@@ -34,7 +34,7 @@ const calls = {
   },
   status: { request: { clusterId: 'cluster-1' }, reply: status },
   trim: { request: { before: 17 }, reply: { firstOffset: 12 } },
-  reclaim: { request: {}, reply: { entryOffset: 0, trimOffset: 4096 } },
+  reclaim: { request: {}, reply: {} },
   reportState: {
     request: {
       machine: 'm',

@@ -1,0 +1,246 @@
+/** The steps by which machines leave a log of an earlier release, and their order. */
+import t from 'tap';
+import type { Test } from 'tap';
+import { internal } from '../../../client/internal.js';
+import { KeyValueStore } from '../../../machine/store/key-value-store.js';
+import { MemoryStateDisk } from '../../../testing/memory-state-disk.js';
+import type { ClusterOptions } from '../../../testing/simulated-cluster.js';
+import { directory } from '../../../testing/simulated-cluster.js';
+import { MigrationSite } from './migration-site.js';
+import type { MixedLog } from './mixed-log.js';
+
+const archive = 's3://bucket/old';
+
+function commands(log: MixedLog, count: number): void {
+  for (let i = 0; i < count; i += 1) log.command('m', `command ${i}`, 5000);
+}
+
+function usual(log: MixedLog): void {
+  log.entry('first');
+  commands(log, 40);
+  log.entry('last');
+}
+
+async function lastRelease(
+  t: Test,
+  options: ClusterOptions,
+  fill: (log: MixedLog) => Promise<void> | void = usual,
+) {
+  const site = await MigrationSite.ofLastRelease(options, fill);
+  t.teardown(() => site.cluster.close());
+  return site;
+}
+
+async function running(t: Test, options: ClusterOptions) {
+  const site = new MigrationSite(options);
+  await site.cluster.begin();
+  t.teardown(() => site.cluster.close());
+  return site;
+}
+
+async function first<Item>(items: AsyncIterable<Item>): Promise<Item> {
+  for await (const item of items) return item;
+  throw new Error('there is an item');
+}
+
+const hasCopy = ({ disk }: { disk: { files(): { path: string }[] } }): boolean =>
+  disk.files().some(({ path }) => /\/logs\/.*\.segment$/.test(path));
+
+t.test('it completes with one voter down, which gets the log when it returns', async (t) => {
+  const site = await lastRelease(t, {});
+  const [n1, n2, n3] = site.cluster.founders;
+  site.start([n1!, n2!]);
+  t.same(await site.run(site.linesOf('m')), site.old.lines.get('m'));
+  site.start();
+  await site.pass(10_000);
+  t.ok(hasCopy(n3!));
+  n1?.crash();
+  t.same(await site.run(site.linesOf('m')), site.old.lines.get('m'));
+});
+
+t.test(
+  'no machine writes while only the builder has the copy, and losing it loses nothing',
+  async (t) => {
+    const site = await lastRelease(t, { diskDelayMs: () => 5 });
+    const { cluster } = site;
+    site.start();
+    await cluster.until('a copy', () => cluster.founders.some(hasCopy));
+    const builder = cluster.founders.find(hasCopy)!;
+    const builderKey = builder.disk
+      .files()
+      .find(({ path }) => path.includes('/logs/'))
+      ?.path.split('/')[3];
+    // The others keep the default log, but cannot create a replica of this one.
+    for (const { disk } of cluster.others(builder)) {
+      const make = disk.makeDirectory.bind(disk);
+      disk.makeDirectory = (path) =>
+        path.includes(`${builderKey}/log`)
+          ? cluster.sleep(8000).then(() => make(path))
+          : make(path);
+    }
+    let isOpen = false;
+    const opened = site.open('m').finally(() => (isOpen = true));
+    await site.pass(4000);
+    await site.checkServedByQuorum();
+    t.notOk(isOpen);
+    t.same(await site.run(site.cursorNames()), ['machine/m']);
+    builder.crash();
+    t.same((await site.run(opened)).store.get('lines'), site.old.lines.get('m'));
+  },
+);
+
+t.test('without space for the copy, a node names it, and raises no version', async (t) => {
+  const site = await lastRelease(t, {});
+  const disks = site.cluster.founders.map(({ disk }) => disk);
+  const segments = () =>
+    disks.map((disk) =>
+      disk
+        .contentOf(disk.files().findLast(({ path }) => path.endsWith('.segment'))!.path)
+        .includes('"version"'),
+    );
+  for (const disk of disks) disk.roomBytes = disk.usedBytes + 400_000;
+  site.start();
+  await site.pass(30_000);
+  t.match(
+    site.warnings[0],
+    /waiting for space to start.*needs at least 5\d\d(\.\d)? KiB of free space/,
+  );
+  t.same(segments(), [false, false, false]);
+  for (const disk of disks) disk.roomBytes = disk.usedBytes + 2_000_000;
+  t.same(await site.run(site.linesOf('m')), site.old.lines.get('m'));
+});
+
+t.test('old records are reclaimed up to the first entry, or an import', async (t) => {
+  for (const kind of ['entry', 'import', 'none']) {
+    let kept = Infinity;
+    const site = await lastRelease(t, { size: 3 }, async (log) => {
+      commands(log, 40);
+      if (kind !== 'none') kept = log.end;
+      if (kind === 'entry') log.entry('mine');
+      if (kind === 'import') log.record('foreign', 'theirs');
+      commands(log, 40);
+      await log.snapshot('m');
+    });
+    site.start();
+    await site.pass(20_000);
+    const { firstOffset } = await site.cluster.node('n1').status();
+    t.ok(firstOffset <= kept && firstOffset > Math.min(kept, site.old.end) - 65_536, kind);
+    t.same(await site.run(site.entries(site.admin, { from: 0 })), site.old.entries);
+    t.same(await site.run(site.linesOf('m')), site.old.lines.get('m'));
+  }
+});
+
+t.test('keepHistory keeps the old records, and readers skip them', async (t) => {
+  const site = await lastRelease(t, { node: { keepHistory: true } }, (log) => {
+    commands(log, 40);
+    log.entry('first');
+    log.entry('second');
+    commands(log, 2);
+  });
+  site.start();
+  await site.pass(20_000);
+  t.equal((await site.cluster.node('n1').status()).firstOffset, 0);
+  t.same(await site.run(site.entries()), site.old.entries);
+  t.same(await site.run(site.entries(site.admin, { last: 1 })), site.old.entries.slice(1));
+  t.same(await site.run(site.entries(site.admin, { limit: 1 })), site.old.entries.slice(0, 1));
+});
+
+t.test('afterward, any bytes are an entry, and the default log takes no machine', async (t) => {
+  const site = await lastRelease(t, {});
+  const { admin } = site;
+  site.start();
+  const machine = await site.run(site.open('m'));
+  await site.run(machine.submit('new'));
+  const record = (await site.run(first(admin.log('_machines').read({ last: 1 })))).data;
+  const { offset } = await site.run(admin.append(record));
+  t.equal((await site.run(site.entries(admin, { from: offset }))).length, 1);
+  t.equal(await site.run(machine.submit('next')), 42);
+  const { service } = await site.cluster.leader();
+  const saving = service.saveCursor({ name: 'machine/x', offset: 0 }, new AbortController().signal);
+  await t.rejects(site.run(saving), { code: 'INVALID_ARGUMENT', message: /upgrade this program/ });
+  await t.rejects(site.run(admin.log('_machines').append('x')), /takes no entries/);
+});
+
+t.test('a store is kept, also if it is the last copy of commands', async (t) => {
+  const site = await lastRelease(t, {});
+  site.start();
+  const { lineage } = await site.run(site.admin.end());
+  const { point } = site.old;
+  const storeAt = async (applied: number) => {
+    const store = await KeyValueStore.open(new MemoryStateDisk(site.cluster.clock));
+    store.transact(() => store.state.set('lines', ['only in the store']));
+    await store.advance(applied, { lineage, version: 1, point: { ...point, end: applied } });
+    return store;
+  };
+  const open = (applied: number) =>
+    site.run(site.open('m', site.admin, { store: () => storeAt(applied) }));
+  t.same((await open(point.end)).store.get('lines'), ['only in the store']);
+  await t.rejects(open(point.end + 100_000), { code: 'DATA_CORRUPT', message: /last copy/ });
+});
+
+t.test('the default log holds evicted packs until the new log has copied them', async (t) => {
+  const site = await running(t, { node: { archive, retainBytes: 65_536 } });
+  const { admin, cluster } = site;
+  const pack = await site.run(admin.append('stands for a pack'));
+  for (let i = 0; i < 20; i += 1) await site.run(admin.append(Buffer.alloc(20_000)));
+  await site.pass(15_000);
+  t.ok(((await cluster.node('n1').status()).archive?.localOffset ?? 0) > pack.end);
+  await site.mix(directory, (log) => {
+    log.cursor('archive/streams', 0);
+    commands(log, 3);
+  });
+  const own = cluster.objectStore(`${archive}/logs/_machines`);
+  own.faults = { outage: 1 };
+  site.start();
+  t.same(await site.run(site.linesOf('m')), site.old.lines.get('m'));
+  await site.pass(30_000);
+  const packs = async () =>
+    (await site.run(site.entries(admin.log('_machines'), { from: pack.offset, limit: 1 })))[0];
+  t.equal(await packs(), `${pack.offset} stands for a pack`);
+  t.same(await site.run(site.cursorNames()), ['archive/streams', 'machine/m']);
+  own.faults = {};
+  await site.pass(30_000);
+  t.same(await site.run(site.cursorNames()), []);
+  cluster.objectStore(archive).faults = { outage: 1 };
+  for (const node of cluster.founders) node.kill();
+  site.start();
+  t.equal(await packs(), `${pack.offset} stands for a pack`);
+});
+
+t.test('a named log keeps its machines, unless it has entries too', async (t) => {
+  for (const name of ['pure', 'orders', 'o'.repeat(63)]) {
+    const site = await running(t, {});
+    const { admin } = site;
+    const { key } = await site.run(admin.logs.create(name));
+    await site.mix(`${directory}/logs/${key}`, (log) => {
+      commands(log, 30);
+      if (name !== 'pure') log.entry('mine');
+    });
+    site.start();
+    const log = admin.log(name);
+    let home = name;
+    if (name === 'pure')
+      await t.rejects(
+        site.run(site.linesOf('m', log).then(() => log.append('x'))),
+        /takes no entries/,
+      );
+    else {
+      const { message } = await site.run(
+        site.open('m', log).then(
+          () => new Error(),
+          (error: Error) => error,
+        ),
+      );
+      home = /moved, with their state, to client.log\('(.*)'\)/.exec(message)?.[1] ?? '';
+      await site.pass(10_000);
+      t.same(await site.run(site.entries(log)), site.old.entries);
+      t.same(await site.run(site.cursorNames(log)), []);
+    }
+    t.same(await site.run(site.linesOf('m', admin.log(home))), site.old.lines.get('m'));
+    t.equal(
+      await site.run(admin[internal].positions()).then(({ length }) => length),
+      0,
+      'no reserved log',
+    );
+  }
+});
