@@ -34,8 +34,9 @@ t.test('a stopped machine keeps its only state', async (t) => {
   const machine = await open();
   await site.run(machine.submit('4'));
   await site.run(machine.close());
-  await site.append(...filler);
-  await t.rejects(site.run(site.log.trim(await site.end())), {
+  const reserved = site.log.log('_machines');
+  const { end } = await site.run(reserved.end());
+  await t.rejects(site.run(reserved.trim(end)), {
     code: 'CONDITION_FAILED',
     message: /cursor "machine\/counter" marks the log's only copy/,
   });
