@@ -1,11 +1,17 @@
 /** A node keeps its log until the one that replaces it can rebuild every state machine. */
+import assert from 'node:assert/strict';
+import { dirname } from 'node:path';
 import t from 'tap';
 import { quiet } from '../../../common/logger.js';
-import type { Command } from '../../../index.js';
+import type { Client, Command } from '../../../index.js';
 import { Machine } from '../../../index.js';
 import { recoverNode } from '../../../server/offline/lineage.js';
 import { verifyDirectory } from '../../../server/offline/verify-directory.js';
-import { offlineEnvironment, startAlone } from '../../../testing/disaster-recovery.js';
+import {
+  offlineEnvironment,
+  recover as recoverAll,
+  startAlone,
+} from '../../../testing/disaster-recovery.js';
 import { MemoryDisk } from '../../../testing/memory-disk.js';
 import { clusterName, directory, SimulatedCluster } from '../../../testing/simulated-cluster.js';
 import { atEveryCrash } from '../../server/disk/crash-points.js';
@@ -22,8 +28,25 @@ const options = {
   },
 };
 
+/** The directory of the reserved log. */
+const replicaOn = (disk: MemoryDisk): string =>
+  dirname(disk.files().find(({ path }) => path.endsWith('/label'))?.path ?? '');
+
 const has = (disk: MemoryDisk, name: string) =>
-  disk.files().some(({ path }) => path.startsWith(`${directory}/${name}`));
+  disk.files().some(({ path }) => path.startsWith(`${replicaOn(disk)}/${name}`));
+
+const verify = (disk: MemoryDisk) => verifyDirectory(disk, replicaOn(disk));
+
+async function firstOffsets(client: Client): Promise<number[]> {
+  const { nodes } = await client.log('_machines').status();
+  return nodes.flatMap((node) => (node.reachable ? node.firstOffset : []));
+}
+
+function copyOf(disk: MemoryDisk): MemoryDisk {
+  const copy = new MemoryDisk();
+  copy.restore(disk.snapshot());
+  return copy;
+}
 
 /** n3 has the sum 48, and is down. The others have reclaimed past its end. */
 async function leftBehind() {
@@ -34,13 +57,14 @@ async function leftBehind() {
   const n3 = cluster.node('n3');
   const machine = await clock.run(Machine.open(cluster.client(), options));
   await clock.run(machine.submit('48'));
-  await cluster.settled();
+  await clock.pass(1000);
   n3.crash();
   for (let i = 0; i < 4; i += 1) await clock.run(machine.submit('0'.padEnd(40_000)));
   await clock.run(machine.submit('1').then(() => machine.snapshot()));
   await clock.run(machine.close());
-  const leader = await cluster.leader();
-  await cluster.until('reclaiming', async () => (await leader.status()).firstOffset > 0);
+  await clock.pass(2000);
+  const client = cluster.client();
+  assert.ok((await clock.run(firstOffsets(client))).every((offset) => offset > 0));
   /** Starts n3, and returns images of its disk from the start of the installation until it has caught up. */
   const images = async (): Promise<MemoryDisk[]> => {
     const found: MemoryDisk[] = [];
@@ -49,19 +73,19 @@ async function leftBehind() {
       await clock.pass(1);
       if (operations === n3.disk.operations || !has(n3.disk, 'previous')) continue;
       operations = n3.disk.operations;
-      const image = new MemoryDisk();
-      image.restore(n3.disk.snapshot());
-      found.push(image);
+      found.push(copyOf(n3.disk));
     }
     return found;
   };
   const recover = (disk: MemoryDisk, acceptPartial = false) =>
-    recoverNode(offlineEnvironment(cluster, disk), directory, 'n3', clusterName, { acceptPartial });
-  return { cluster, clock, n3, images, recover, warnings };
+    recoverNode(offlineEnvironment(cluster, disk), replicaOn(disk), 'n3', clusterName, {
+      acceptPartial,
+    });
+  return { cluster, clock, client, n3, images, recover, warnings };
 }
 
 async function lastPartial(images: readonly MemoryDisk[]): Promise<MemoryDisk> {
-  const reports = await Promise.all(images.map((disk) => verifyDirectory(disk, directory)));
+  const reports = await Promise.all(images.map((disk) => verify(disk)));
   return images[reports.findLastIndex(({ notes }) => /previous/.test(notes.join()))] as MemoryDisk;
 }
 
@@ -72,14 +96,15 @@ t.test('a node that is lost at any step of catching up has a complete log', asyn
   const sums = [];
   for (const image of found) {
     await cluster.close();
-    const report = await verifyDirectory(image, directory);
-    const { endOffset } = await clock.run(recover(image));
+    const report = await verify(image);
+    const { endOffset } = await clock.run(recover(copyOf(image)));
     t.same(
       [report.problems, report.endOffset],
       [[], endOffset],
       'verify describes what recover uses',
     );
     n3.disk = image;
+    await recoverAll(cluster, n3);
     await startAlone(cluster, n3);
     const machine = await clock.run(Machine.open(cluster.client(), options));
     sums.push(machine.store.get('sum'));
@@ -91,7 +116,7 @@ t.test('a node that is lost at any step of catching up has a complete log', asyn
 t.test('returning to the previous log can be interrupted anywhere', async (t) => {
   const { clock, images, recover } = await leftBehind();
   const partial = await lastPartial(await images());
-  const { endOffset } = await verifyDirectory(partial, directory);
+  const { endOffset } = await verify(partial);
   const points = await clock.run(
     clock.hold(
       atEveryCrash(
@@ -114,19 +139,15 @@ t.test(
   async (t) => {
     const { clock, images, recover } = await leftBehind();
     const disk = await lastPartial(await images());
-    await disk.removeTree(`${directory}/previous`);
+    await disk.removeTree(`${replicaOn(disk)}/previous`);
     const missing = { missingMachines: ['counter'], isPartial: true };
-    const report = await verifyDirectory(disk, directory);
+    const report = await verify(disk);
     t.match(report, { ok: false, ...missing, problems: [{ reason: /counter cannot be rebuilt/ }] });
     await t.rejects(clock.run(recover(disk)), {
       code: 'OFFSET_TRIMMED',
       message: /--accept-partial/,
     });
-    t.equal(
-      (await verifyDirectory(disk, directory)).lineage,
-      report.lineage,
-      'nothing has changed',
-    );
+    t.equal((await verify(disk)).lineage, report.lineage, 'nothing has changed');
     t.match(await clock.run(recover(disk, true)), missing);
   },
 );
@@ -144,17 +165,22 @@ t.test('a disk that cannot hold both logs gives the previous one up, and says so
   await clock.pass(10_000);
   t.equal(warnings.filter((message) => message.includes('cannot hold two logs')).length, 1);
   n3.disk.full = false;
-  await cluster.settled();
+  await clock.pass(5000);
   t.notOk(has(n3.disk, 'previous'));
 });
 
 t.test('a file that cannot be read does not keep a node from catching up', async (t) => {
-  const { cluster, clock, n3 } = await leftBehind();
+  const { client, clock, n3 } = await leftBehind();
   await clock.run(n3.start());
-  n3.disk.failNextRead(`${directory}/truncation`);
+  await clock.pass(100);
+  t.notOk(has(n3.disk, 'previous'));
+  n3.disk.failNextRead(`${replicaOn(n3.disk)}/truncation`);
   await clock.pass(3000);
   t.equal(n3.failure, null);
-  t.ok((await cluster.settled()).every(({ firstOffset }) => firstOffset > 0));
+  t.same(
+    (await clock.run(firstOffsets(client))).map((offset) => offset > 0),
+    [true, true, true],
+  );
 });
 
 t.test('a backup and a node whose snapshot was trimmed are reported', async (t) => {
@@ -163,7 +189,7 @@ t.test('a backup and a node whose snapshot was trimmed are reported', async (t) 
   const client = cluster.client();
   const machine = await clock.run(Machine.open(client, { ...options, snapshotBytes: Infinity }));
   for (let i = 0; i < 5; i += 1) await clock.run(machine.submit('1'.padEnd(40_000)));
-  await clock.run(machine.close().then(() => trimPastCursors(client)));
+  await clock.run(machine.close().then(() => trimPastCursors(client.log('_machines'))));
   await clock.pass(1000);
   const missing = { missingMachines: ['counter'], isPartial: false };
   const backup = new MemoryDisk();
@@ -171,11 +197,16 @@ t.test('a backup and a node whose snapshot was trimmed are reported', async (t) 
     code: 'OFFSET_TRIMMED',
     message: /incomplete: .* its latest snapshot was trimmed/,
   });
-  t.match(await verifyDirectory(backup, '/backup'), { ok: false, ...missing });
+  t.match(await verifyDirectory(backup, '/backup/logs/_machines'), { ok: false, ...missing });
   await cluster.close();
   const { disk } = cluster.node('n1');
-  t.match(await clock.run(verifyDirectory(disk, directory)), { ok: false, ...missing });
-  const recovering = recoverNode(offlineEnvironment(cluster, disk), directory, 'n1', clusterName);
+  t.match(await clock.run(verify(disk)), { ok: false, ...missing });
+  const recovering = recoverNode(
+    offlineEnvironment(cluster, disk),
+    replicaOn(disk),
+    'n1',
+    clusterName,
+  );
   t.match(await clock.run(recovering), missing, 'its store may still have the state');
 });
 

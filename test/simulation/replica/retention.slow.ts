@@ -1,6 +1,7 @@
 /** Old entries that the leader removes by itself. */
 import t from 'tap';
 import type { Client } from '../../../client/client.js';
+import { internal } from '../../../client/internal.js';
 import { quiet } from '../../../common/logger.js';
 import type { NodeOptions } from '../../../server/settings/options.js';
 import { collect } from '../../client/helpers.js';
@@ -73,9 +74,11 @@ t.test('a log that grows all the time stays within its length on every disk', as
 });
 
 t.test('a machine that starts while a trim is being prepared keeps its entries', async (t) => {
-  const cluster = await SimulatedCluster.start({ size: 1, node: { retainAgeMs: 10_000 } });
+  const options = { retainAgeMs: 10_000, keepHistory: true };
+  const cluster = await SimulatedCluster.start({ size: 1, node: options });
   const { clock } = cluster;
-  const [client, node] = [cluster.client(), cluster.node('n1')];
+  const node = cluster.node('n1');
+  const client = await clock.run(cluster.client()[internal].machineClient());
   await clock.run(append(cluster, client, 20));
   let reads = 0;
   let saving: Promise<void> | undefined;
@@ -93,7 +96,7 @@ t.test('a machine that starts while a trim is being prepared keeps its entries',
   await clock.pass(20_000);
   await saving;
   t.ok(reads > 0, 'a trim was prepared');
-  t.equal((await node.status()).firstOffset, 0);
+  t.match((await clock.run(client.status())).nodes, [{ firstOffset: 0 }]);
 });
 
 t.test('a node that gets the log is not overtaken again and again', async (t) => {
@@ -157,7 +160,8 @@ t.test('what a cursor has not read is kept, up to twice the length', async (t) =
 });
 
 t.test('what replicated state needs is kept, however long the log becomes', async (t) => {
-  const { cluster, client, clock } = await started({ retainBytes: 2 * segmentBytes });
+  const { cluster, clock } = await started({ retainBytes: 2 * segmentBytes });
+  const client = await clock.run(cluster.client()[internal].machineClient());
   const cursor = client.cursor('machine/accounts');
   await clock.run(cursor.save(0));
   await clock.run(append(cluster, client, 60));

@@ -5,7 +5,9 @@ import { SimulatedCluster } from '../../../testing/simulated-cluster.js';
 t.test('the tombstones of machine cursors give way to new cursors', async (t) => {
   const cluster = await SimulatedCluster.start({ size: 1 });
   const { clock } = cluster;
-  const client = cluster.client();
+  const root = cluster.client();
+  await clock.run(root.cursor('machine/0').save(0));
+  const client = root.log('_machines');
   const names = Array.from({ length: cursorsMax }, (_, i) => `machine/${i}`);
   await clock.run(Promise.all(names.map((name) => client.cursor(name).save(0))));
   await clock.run(client.cursor('machine/0').remove());
