@@ -15,14 +15,14 @@ async function start(t: Test, options: ClusterOptions) {
     cluster,
     admin,
     /** Each call shows that the machine has all earlier commands, and takes another. */
-    async use(): Promise<void> {
+    use: async (): Promise<void> => {
       const machine = await site.run(site.open('m'));
       t.equal(await site.run(machine.submit('x')), (count += 1));
       await site.run(machine.close());
     },
     add: (id: string) =>
       site.run(admin.changeMembers({ type: 'add', id, address: cluster.node(id).peerAddress })),
-    async members(): Promise<string> {
+    members: async (): Promise<string> => {
       const { machines } = await site.run(admin.logs.list());
       const shown = machines?.replicas.map(({ node }) =>
         machines.nodes.includes(node) ? node : `(${node})`,

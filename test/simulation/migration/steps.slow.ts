@@ -1,4 +1,5 @@
 /** The steps by which machines leave a log of an earlier release, and their order. */
+import assert from 'node:assert/strict';
 import t from 'tap';
 import type { Test } from 'tap';
 import { internal } from '../../../client/internal.js';
@@ -48,13 +49,13 @@ const hasCopy = ({ disk }: { disk: { files(): { path: string }[] } }): boolean =
 
 t.test('it completes with one voter down, which gets the log when it returns', async (t) => {
   const site = await lastRelease(t, {});
-  const [n1, n2, n3] = site.cluster.founders;
-  site.start([n1!, n2!]);
+  const n3 = site.cluster.node('n3');
+  site.start(site.cluster.others(n3));
   t.same(await site.run(site.linesOf('m')), site.old.lines.get('m'));
   site.start();
   await site.pass(10_000);
-  t.ok(hasCopy(n3!));
-  n1?.crash();
+  t.ok(hasCopy(n3));
+  site.cluster.node('n1').crash();
   t.same(await site.run(site.linesOf('m')), site.old.lines.get('m'));
 });
 
@@ -65,7 +66,7 @@ t.test(
     const { cluster } = site;
     site.start();
     await cluster.until('a copy', () => cluster.founders.some(hasCopy));
-    const builder = cluster.founders.find(hasCopy)!;
+    const builder = cluster.founders.find(hasCopy) ?? assert.fail();
     const builderKey = builder.disk
       .files()
       .find(({ path }) => path.includes('/logs/'))
@@ -95,7 +96,7 @@ t.test('without space for the copy, a node names it, and raises no version', asy
   const segments = () =>
     disks.map((disk) =>
       disk
-        .contentOf(disk.files().findLast(({ path }) => path.endsWith('.segment'))!.path)
+        .contentOf(disk.files().findLast(({ path }) => path.endsWith('.segment'))?.path ?? '')
         .includes('"version"'),
     );
   for (const disk of disks) disk.roomBytes = disk.usedBytes + 400_000;
