@@ -9,6 +9,10 @@ const stepsByOption: ReadonlyMap<string, string> = new Map([
 const stepsByCommand: readonly (readonly [commandLine: RegExp, step: string])[] = [
   [/^serve (.* )?(?<name>--new-cluster)\b/, 'write --cluster-name'],
   [
+    /^(tail|cat) (.* )?(?<name>--records)\b/,
+    "delete the flag: a log returns only what was appended to it, and 'loglog tail --log _machines' decodes the records of streams, keys, jobs and state machines",
+  ],
+  [
     /^(?<name>upgrade (finalize|all)|streams upgrade)\b/,
     "delete the command, or write 'loglog upgrade'",
   ],

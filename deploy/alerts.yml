@@ -1,5 +1,5 @@
 # Alert rules for Prometheus. They expect one scrape job for each cluster: docs/operations/monitoring.md
-# Series of named logs have the label `log`. For an alert with that label, add `--log NAME` to its commands.
+# Series of named logs and of `_machines` have the label `log`. For an alert with that label, add `--log NAME` to its commands.
 groups:
   - name: loglog
     rules:
@@ -51,6 +51,17 @@ groups:
             If the other replicas are healthy, you can instead stop the node, remove the
             directory logs/KEY (see `loglog logs list --json`), and start it; it copies the log again.
 
+      - alert: LogLogMachineLogNotReady
+        expr: max by (job, log) (loglog_machine_log_is_ready) == 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Log {{ $labels.log }} of {{ $labels.job }} is still being created or copied'
+          description: >-
+            Streams, keys, jobs and state machines may be waiting for it. `loglog status`, without
+            --log, names the nodes that hold it up. Start them, or add disk space there.
+
       - alert: LogLogDiskFillsUp
         expr: loglog_disk_until_full_seconds < 4 * 86400
         for: 1h
@@ -60,8 +71,8 @@ groups:
           summary: 'The disk of {{ $labels.instance }} will be full in {{ $value | humanizeDuration }}'
           description: >-
             Run `loglog trim OFFSET`, or restart the nodes one at a time with --retain-bytes,
-            --retain-age or --retain-free. These apply to the default log; for a named log, use
-            `loglog logs retain`.
+            --retain-age or --retain-free. These apply to the default log and `_machines`; for a
+            named log, use `loglog logs retain`.
 
       # A live byte takes three on disk, so this fires when four fifths of the space for streams are used. The right
       # side sums the logs that have a replica on each node.

@@ -1,6 +1,6 @@
 /**
- * Describes the records that state machines and streams write to a log, for `loglog tail`, `loglog cat` and the console.
- * Any client can append an entry that resembles a record, so nothing here trusts its input or throws.
+ * Describes the records that state machines and streams write to a log, for `loglog tail` and the console.
+ * Any client that may append can write a malformed record, so nothing here trusts its input or throws.
  */
 import { kindOf } from '../common/data-kind.js';
 import { printable } from '../common/printable.js';

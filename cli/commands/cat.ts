@@ -1,8 +1,7 @@
 /** `loglog cat`: writes the bytes of a range, exactly as they were appended. */
 import { Command, Option } from 'commander';
-import type { Client, Entry } from '../../index.js';
+import type { Client } from '../../index.js';
 import { LogLogError } from '../../proto/errors.js';
-import { lineOf } from '../../streams/entry-decoder.js';
 import type { ClusterOptions, NodeOption } from '../shared/command-options.js';
 import {
   clusterOption,
@@ -16,13 +15,11 @@ import {
   withClient,
   withinDeadline,
 } from '../shared/command-options.js';
-import type { RecordsOption } from '../shared/entry-reading.js';
-import { isShown, operationsOf, recordsOption } from '../shared/entry-reading.js';
 import type { OutputFrame } from '../shared/frames.js';
 import { frameEntry, outputFrames } from '../shared/frames.js';
 import { Output } from '../shared/output.js';
 
-interface CatCommandOptions extends ClusterOptions, NodeOption, RecordsOption {
+interface CatCommandOptions extends ClusterOptions, NodeOption {
   readonly from: number | 'start' | 'end';
   readonly lineage?: number;
   readonly to?: number;
@@ -53,7 +50,6 @@ export function catCommand(): Command {
         .default('none'),
     )
     .option('--verify', 'verify SHA-256 digests and the hash chain')
-    .addOption(recordsOption())
     .addOption(lineageOption())
     .addOption(nodeOption())
     .addOption(clusterOption())
@@ -63,15 +59,11 @@ export function catCommand(): Command {
       'after',
       examples('loglog cat > backup.tar', 'loglog cat --frame u32 --node n2 | sha256sum'),
     )
-    .action((given: CatCommandOptions, command: Command) => {
-      // Length prefixes mean that the output is meant for `loglog append`, and the target would apply the records.
-      const isExport =
-        given.frame === 'u32' && command.getOptionValueSource('records') === 'default';
-      const options: CatCommandOptions = isExport ? { ...given, records: 'hide' } : given;
-      return withClient(options, (client) =>
+    .action((options: CatCommandOptions) =>
+      withClient(options, (client) =>
         withinDeadline(options.timeout, (signal) => cat(client, options, signal)),
-      );
-    });
+      ),
+    );
 }
 
 async function cat(client: Client, options: CatCommandOptions, signal: AbortSignal): Promise<void> {
@@ -81,18 +73,10 @@ async function cat(client: Client, options: CatCommandOptions, signal: AbortSign
   const output = new Output();
   try {
     for await (const entry of client.read({ from, lineage, to, node, verify, signal })) {
-      for (const part of partsOf(entry, options)) await output.write(part);
+      for (const part of frameEntry(entry.data, options.frame)) await output.write(part);
       if (output.closed) break;
     }
   } finally {
     await output.flush();
   }
-}
-
-function partsOf(entry: Entry, options: CatCommandOptions): Buffer[] {
-  if (!isShown(entry, options)) return [];
-  const operations = operationsOf(entry, options);
-  if (operations === undefined) return frameEntry(entry.data, options.frame);
-  const frame = options.frame === 'none' ? 'line' : options.frame;
-  return operations.flatMap((operation) => frameEntry(Buffer.from(lineOf(operation)), frame));
 }

@@ -1,8 +1,9 @@
 /** `loglog cursors`: lists the named cursors and their lag. */
 import type { Command } from 'commander';
-import { consumersIn, namedLogsOf } from '../../client/checks/consumer-lags.js';
+import { consumersIn, logNamesOf } from '../../client/checks/consumer-lags.js';
 import type { Consumers } from '../../client/checks/consumer-rows.js';
 import type { Client } from '../../index.js';
+import { machineLogName } from '../../proto/machine-log.js';
 import { isConsumerCursor } from '../../proto/protective-cursors.js';
 import type { ClusterOptions, JsonOption } from '../shared/command-options.js';
 import {
@@ -23,7 +24,7 @@ export function cursorsCommand(): Command {
   return commandOnCluster('cursors', 'list consumer cursors and their lag')
     .addOption(logOption())
     .description(
-      'List the cursors of a log with their offsets and their lag. Without --log, also list the consumers of every named log. Names that begin with machine/ mark the snapshots of state machines, and their lag is normal.',
+      'List the cursors of a log with their offsets and their lag. Without --log, also list the cursors of state machines and the consumers of every named log. Names that begin with machine/ mark snapshots, and their lag is normal. Their offsets are those of the log _machines.',
     )
     .addOption(timeoutOption('the request', '10s'))
     .addHelpText('after', examples('loglog cursors', 'loglog cursors --json | jq .cursors'))
@@ -46,13 +47,27 @@ export function cursorsCommand(): Command {
     );
 }
 
-/** Returns the cursors of the client's log and, without `--log`, the consumers of the named logs. */
+/** `log` is set for the cursor of a state machine that is listed among those of the default log. */
+type ListedCursor = Awaited<ReturnType<Client['cursors']>>[number] & { readonly log?: string };
+
+/** Returns the cursors of the client's log and, without `--log`, those of the state machines and the consumers of other logs. */
 export async function listCursors(
   client: Client,
   { log, timeout }: Pick<ClusterOptions, 'log' | 'timeout'>,
-): Promise<{ cursors: Awaited<ReturnType<Client['cursors']>>; others: Consumers }> {
-  const cursors = await client.cursors({ timeoutMs: timeout ?? callTimeoutMs });
+): Promise<{ cursors: readonly ListedCursor[]; others: Consumers }> {
+  const limits = { timeoutMs: timeout ?? callTimeoutMs };
+  const own = await client.cursors(limits);
   const timeoutMs = timeout ?? namedLogTimeoutMs;
-  const named = log === undefined ? await namedLogsOf(client, timeoutMs) : [];
-  return { cursors, others: await consumersIn(client, named, timeoutMs) };
+  const names = log === undefined ? await logNamesOf(client, timeoutMs) : [];
+  const others = await consumersIn(client, names, timeoutMs);
+  if (!names.includes(machineLogName)) return { cursors: own, others };
+  const machines = await client.log(machineLogName).cursors(limits);
+  const cursors = [
+    // During a migration, the default log still has the old cursors of the machines.
+    ...own.filter(({ name }) => isConsumerCursor(name)),
+    ...machines
+      .filter(({ name }) => !isConsumerCursor(name))
+      .map((cursor) => ({ ...cursor, log: machineLogName })),
+  ];
+  return { cursors: cursors.sort((one, other) => (one.name < other.name ? -1 : 1)), others };
 }

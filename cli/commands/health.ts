@@ -30,7 +30,7 @@ interface HealthOptions extends ClusterOptions, JsonOption {
 export function healthCommand(): Command {
   return commandOnCluster('health', 'check whether nodes are ready')
     .description(
-      'Check whether each node and each named log is ready for clients. Exits with status 3 if one ' +
+      'Check whether each node and each log is ready for clients. Exits with status 3 if one ' +
         'is not, or if one of several voters has a full or stalling disk or lacks a link to another. ' +
         "Archive, retention, space and zone problems are warnings; 'loglog status' fails for those too.",
     )

@@ -1,10 +1,13 @@
 /** `loglog tail`: prints entries as lines or JSON. */
 import { Command, Option } from 'commander';
+import { LogContent } from '../../client/checks/log-content.js';
 import { untilAborted } from '../../common/call-scope.js';
 import { asLogLogError } from '../../proto/errors.js';
 import { printable } from '../../common/printable.js';
 import type { Client, Entry, ReadOptions } from '../../index.js';
-import { lineOf } from '../../streams/entry-decoder.js';
+import { machineLogName } from '../../proto/machine-log.js';
+import type { DecodedOperation } from '../../streams/entry-decoder.js';
+import { decodeEntry, isRecord, lineOf } from '../../streams/entry-decoder.js';
 import type { ClusterOptions, JsonOption, NodeOption } from '../shared/command-options.js';
 import {
   clusterOption,
@@ -20,13 +23,12 @@ import {
   withClient,
   withinDeadline,
 } from '../shared/command-options.js';
-import type { RecordsOption } from '../shared/entry-reading.js';
-import { operationsOf, recordsOption, withOutageNotices } from '../shared/entry-reading.js';
+import { withOutageNotices } from '../shared/outage-notices.js';
 import { frameEntry } from '../shared/frames.js';
 import { Output } from '../shared/output.js';
 import { Interruption } from '../shared/interruption.js';
 
-interface TailCommandOptions extends ClusterOptions, NodeOption, JsonOption, RecordsOption {
+interface TailCommandOptions extends ClusterOptions, NodeOption, JsonOption {
   readonly from: number | 'start' | 'end';
   readonly lineage?: number;
   readonly last?: number;
@@ -41,7 +43,8 @@ export function tailCommand(): Command {
     .summary('print entries, one per line')
     .description(
       'Print entries, one per line, from an offset to the end of the log. On a terminal, ' +
-        'control characters are escaped, and the records of streams, keys, jobs and state machines are decoded.',
+        'control characters are escaped, and a log of state machines is decoded. With --log _machines, ' +
+        'the records of streams, keys, jobs and state machines are always decoded.',
     )
     .addOption(
       new Option('--from <offset>', "start offset, 'start' or 'end'")
@@ -67,7 +70,6 @@ export function tailCommand(): Command {
     )
     .option('-f, --follow', 'keep printing new entries until interrupted')
     .addOption(new Option('--limit <count>', 'stop after this many entries').argParser(parseLimit))
-    .addOption(recordsOption().default('raw', 'decode on a terminal without --json, otherwise raw'))
     .addOption(jsonOption())
     .addOption(lineageOption())
     .addOption(nodeOption())
@@ -80,13 +82,10 @@ export function tailCommand(): Command {
         'loglog tail --follow --from end',
         'loglog tail --log orders --cursor export --follow',
         'loglog tail --json --limit 10',
-        'loglog tail --records decode --last 20',
+        'loglog tail --log _machines --last 20',
       ),
     )
-    .action((given: TailCommandOptions, command: Command) => {
-      const isForPerson = process.stdout.isTTY && !given.json;
-      const decodes = isForPerson && command.getOptionValueSource('records') === 'default';
-      const options: TailCommandOptions = decodes ? { ...given, records: 'decode' } : given;
+    .action((options: TailCommandOptions) => {
       const interruption = new Interruption('the latest entries will be printed again');
       const work = withClient(options, (client) =>
         withinDeadline(options.timeout, (signal) =>
@@ -110,9 +109,13 @@ async function tail(
   const signal = AbortSignal.any([deadline, output.ended, ...(interrupted ? [interrupted] : [])]);
   const from = (since ?? last) === undefined ? options.from : undefined;
   const range: ReadOptions = { from, since, last, cursor, limit, lineage, follow, node };
+  const mayDecode = options.log === machineLogName || (process.stdout.isTTY && !options.json);
+  const content = new LogContent(client, options.log);
   try {
     for await (const entry of client.read({ ...range, signal })) {
-      const parts = partsOf(entry, options);
+      const decodes =
+        mayDecode && isRecord(entry.data) && (await content.holdsMachines({ signal }));
+      const parts = partsOf(entry, decodes ? decodeEntry(entry.data) : undefined, options);
       if (interrupted === undefined) for (const part of parts) await output.write(part);
       else await untilAborted(writeThrough(output, parts), interrupted);
       if (output.ended.aborted) break;
@@ -131,9 +134,12 @@ async function writeThrough(output: Output, parts: readonly (Buffer | string)[])
   await output.flush();
 }
 
-function partsOf(entry: Entry, options: TailCommandOptions): readonly (Buffer | string)[] {
+function partsOf(
+  entry: Entry,
+  decoded: readonly DecodedOperation[] | undefined,
+  options: TailCommandOptions,
+): readonly (Buffer | string)[] {
   const { offset, end, time, data } = entry;
-  const decoded = operationsOf(entry, options);
   if (options.json) {
     const operations = decoded?.map((each) => ({ ...each, data: each.data.toString('base64') }));
     const json = JSON.stringify({ offset, end, time, data: data.toString('base64'), operations });

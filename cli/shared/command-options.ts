@@ -59,9 +59,10 @@ function listedHosts(): string[] | undefined {
 }
 
 export const logOption = (): Option =>
-  new Option('--log <name>', 'use this named log instead of the default log').argParser(
-    parseLogName,
-  );
+  new Option(
+    '--log <name>',
+    'use this named log, or _machines, instead of the default log',
+  ).argParser(parseLogName);
 
 export const lineageOption = (): Option =>
   new Option(

@@ -1,7 +1,7 @@
 /** Tells the user of `--follow` about an outage. A node without a quorum keeps its readers, and looks like an idle log. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { CallOptions } from '../../common/call-scope.js';
-import type { Client } from '../../index.js';
+import type { Client, ReadOptions } from '../../index.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
 import { warn } from './output.js';
 
@@ -43,4 +43,16 @@ export async function checkLog(
   const [status] = (await client.status({ node, ...limits })).nodes;
   const problem = status?.reachable === false ? status.error.message : status?.impairment?.reason;
   if (problem !== undefined) throw new LogLogError('UNAVAILABLE', problem);
+}
+
+/** Runs `work`, and reports outages meanwhile if the command follows the log. */
+export async function withOutageNotices(
+  client: Client,
+  { follow, node }: Pick<ReadOptions, 'follow' | 'node'>,
+  work: () => Promise<void>,
+): Promise<void> {
+  const ended = new AbortController();
+  if (follow === true)
+    void reportOutages('log', (limits) => checkLog(client, node, limits), ended.signal);
+  await work().finally(() => ended.abort());
 }

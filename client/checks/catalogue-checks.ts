@@ -3,11 +3,13 @@ import type { ClusterStatus } from '../calls.js';
 import { replicaProblems } from '../catalogue.js';
 import { formatElapsed, formatSize } from '../../common/wording.js';
 import type { ListLogsReply, LogInfo } from '../../proto/logs.js';
+import { machineLogName } from '../../proto/machine-log.js';
 import type { Finding } from './finding-kinds.js';
 import { findingsOfKind } from './finding-kinds.js';
 import type { JobsCheck } from './job-checks.js';
 import type { LeaderCheck } from './log-checks.js';
 import { archiveIn } from './log-checks.js';
+import { isAwaited, machineLogIn } from './machine-log-checks.js';
 import type { ZoneRisk } from './zone-checks.js';
 import { nodesWithoutZone, riskLines } from './zone-checks.js';
 
@@ -17,11 +19,14 @@ const archiveLagMsMax = 900_000;
 
 export interface CheckedLog extends LeaderCheck {
   readonly log: LogInfo;
+  /** The status of each running replica. Only the reserved log has it. */
+  readonly members?: ClusterStatus['nodes'] | undefined;
   /** The commit offset in the previous check, if there was one. */
   readonly earlierOffset?: number | undefined;
 }
 
 export interface LogsCheck {
+  /** The reserved log, if it exists, and the named logs. */
   readonly logs: readonly CheckedLog[];
   readonly unregistered: ListLogsReply['unregistered'];
   /** The logs that the caller has no permission to see. */
@@ -37,28 +42,47 @@ export interface LogsCheck {
 
 export const noLogs: LogsCheck = { logs: [], unregistered: [], hiddenCount: 0, zoneRisks: [] };
 
-/** What keeps named logs from serving, or reduces their redundancy. */
+/** What keeps logs from serving, or reduces their redundancy. */
 export function availabilityProblems({ logs, unregistered, failure }: LogsCheck): Finding[] {
   return [
     ...findingsOfKind(
       'checkFailed',
-      failure === undefined ? [] : [`named logs were not checked: ${failure}`],
+      failure === undefined ? [] : [`only the default log was checked: ${failure}`],
     ),
-    ...logs.flatMap(({ log }) => [
-      ...findingsOfKind(
-        'noLeader',
-        log.leader === undefined ? [`log ${log.name} has no leader`] : [],
-      ),
-      ...findingsOfKind(
-        'replicaFailed',
-        replicaProblems(log).map((problem) => `log ${log.name} on ${problem}`),
-      ),
-    ]),
+    ...logs.flatMap(({ log }) => (isAwaited(log) ? awaitedProblems(log) : logProblems(log))),
     ...unregistered.map(({ name, key, node }): Finding => ({
       kind: 'unregistered',
       text: `log ${name} on ${node}: replica ${key} is unregistered; see 'loglog logs adopt --help'`,
     })),
   ];
+}
+
+function logProblems(log: LogInfo): Finding[] {
+  const { name, state, leader, nodes } = log;
+  // No operator has requested such a move, and until it ends the voters of the default log say nothing about this log.
+  const isFollowing = name === machineLogName && state === 'moving';
+  const following = `log ${name} is still following a change of the members; do not stop ${nodes.join(', ')} until it is ready`;
+  return [
+    ...findingsOfKind('noLeader', leader === undefined ? [`log ${name} has no leader`] : []),
+    ...replicaFindings(log),
+    ...findingsOfKind('machinesMoving', isFollowing ? [following] : []),
+  ];
+}
+
+/** The other replicas start only when the first one is complete, so they are reported only if they name a problem. */
+function awaitedProblems(log: LogInfo): Finding[] {
+  const users =
+    log.name === machineLogName ? 'streams, keys, jobs and state machines' : 'its state machines';
+  const text = `log ${log.name} is still being created, and ${users} wait for it; keep the nodes running, and see their log messages`;
+  const replicas = log.replicas.filter(({ problem }) => problem !== undefined);
+  return [{ kind: 'machinesWaiting', text }, ...replicaFindings({ ...log, replicas })];
+}
+
+function replicaFindings(log: LogInfo): Finding[] {
+  return findingsOfKind(
+    'replicaFailed',
+    replicaProblems(log).map((problem) => `log ${log.name} on ${problem}`),
+  );
 }
 
 /** What endangers or suspends archiving and retention. Logs with the same problem share a line. */
@@ -75,6 +99,9 @@ export function dataProblems(status: ClusterStatus, { logs }: LogsCheck): Findin
         retentionProblem === undefined ? [] : [retentionProblem],
       ),
     ]);
+  const retention = (machineLogIn({ logs })?.members ?? [])
+    .flatMap((node) => (node.reachable ? (node.retentionProblem ?? []) : []))
+    .filter((problem) => !own.some(({ text }) => text === problem));
   const names = new Map<string, string[]>();
   for (const { log, problem } of logs) {
     if (problem !== undefined) names.set(problem, [...(names.get(problem) ?? []), log.name]);
@@ -82,7 +109,11 @@ export function dataProblems(status: ClusterStatus, { logs }: LogsCheck): Findin
   const named = [...names].map(
     ([problem, each]) => `${each.length === 1 ? 'log' : 'logs'} ${each.join(', ')}: ${problem}`,
   );
-  return [...own, ...findingsOfKind('archiveFails', named)];
+  return [
+    ...own,
+    ...findingsOfKind('retentionDiffers', retention),
+    ...findingsOfKind('archiveFails', named),
+  ];
 }
 
 /** What lets the loss of one zone stop a replicated log, or hides that. */

@@ -1,6 +1,7 @@
 /** The consumers of several logs, for `loglog status`, `loglog cursors` and the console. Lag is never a problem. */
 import type { Client } from '../client.js';
 import { asLogLogError } from '../../proto/errors.js';
+import { allLogs } from '../../proto/logs.js';
 import { isConsumerCursor } from '../../proto/protective-cursors.js';
 import type { ConsumerRow, Consumers } from './consumer-rows.js';
 
@@ -27,8 +28,8 @@ export async function consumersIn(
   return { rows: rows.sort((one, other) => other.oldestWaitMs - one.oldestWaitMs), unchecked };
 }
 
-/** The names of the logs that the caller may see. It needs no quorum, and is empty for nodes without named logs. */
-export async function namedLogsOf(client: Client, timeoutMs: number): Promise<string[]> {
+/** The names of the logs in the catalogue that the caller may see. It needs no quorum, and is empty if no node answers. */
+export async function logNamesOf(client: Client, timeoutMs: number): Promise<string[]> {
   const listed = await client.logs.list({ linearizable: false, timeoutMs }).catch(() => undefined);
-  return listed?.logs.map(({ name }) => name) ?? [];
+  return listed === undefined ? [] : allLogs(listed).map(({ name }) => name);
 }

@@ -1,9 +1,10 @@
 /** How many hosts may be lost, and which hosts do not count toward that. */
 import type { ClusterStatus } from '../calls.js';
-import { nodeState } from '../../proto/node-state.js';
+import { machineLogName } from '../../proto/machine-log.js';
 import type { GrowthStatus, NodeStatus } from '../../proto/node-status.js';
 import type { LogsCheck } from './catalogue-checks.js';
 import type { Finding } from './finding-kinds.js';
+import { isCounted } from './machine-log-checks.js';
 
 export interface FaultTolerance {
   /** Any this many further hosts may fail, and every checked log keeps a quorum. */
@@ -16,10 +17,11 @@ export function faultTolerance(status: ClusterStatus, check: LogsCheck): FaultTo
   const voters = status.nodes.filter(({ votes }) => votes).map(({ id }) => id);
   let hosts = status.leader === null ? 0 : spareVoters(voters, healthy);
   let limit = '';
-  for (const { log } of check.logs) {
+  for (const { log, members = [] } of check.logs) {
     const working = log.replicas
       .filter(({ node, running, problem }) => running && !problem && healthy.includes(node))
-      .map(({ node }) => node);
+      .map(({ node }) => node)
+      .filter((node) => !members.some((member) => member.id === node && !isCounted(member)));
     // The catalogue does not say which replicas vote during a move.
     const isSettled = log.state === 'ready' && log.leader !== undefined;
     const spare = isSettled ? spareVoters(log.nodes, working) : 0;
@@ -31,7 +33,7 @@ export function faultTolerance(status: ClusterStatus, check: LogsCheck): FaultTo
     [...status.nodes, ...(growthIn(status)?.nonVoters ?? [])].map(({ id }) => id),
   ).size;
   const isPartial = check.failure !== undefined || check.hiddenCount > 0;
-  const scope = isPartial ? '; some named logs were not checked' : '';
+  const scope = isPartial ? '; some logs were not checked' : '';
   return {
     hosts,
     text: `${hosts} of ${total} ${total === 1 ? 'host' : 'hosts'} may be lost${limit}${scope}`,
@@ -52,9 +54,12 @@ export function growthFindings(status: ClusterStatus, { logs }: LogsCheck): Find
   const isAlone = status.nodes.filter(({ votes }) => votes).length === 1;
   const kind = automatic && isAlone ? 'growthIncomplete' : 'nonVoter';
   const growing = status.nodes.filter((node) => node.reachable && node.growth?.automatic);
-  const unreplicated = logs.filter(
-    ({ log }) => log.state === 'moving' || (log.replicaCount > 1 && log.nodes.length === 1),
-  );
+  // The reserved log has a finding of its own, also outside an automatic growth.
+  const unreplicated = logs
+    .filter(({ log }) => log.name !== machineLogName)
+    .filter(
+      ({ log }) => log.state === 'moving' || (log.replicaCount > 1 && log.nodes.length === 1),
+    );
   return [
     ...nonVoters.map(({ id, reason }): Finding => ({
       kind,
@@ -68,9 +73,7 @@ export function growthFindings(status: ClusterStatus, { logs }: LogsCheck): Find
 }
 
 function countedNodes({ nodes }: ClusterStatus): NodeStatus[] {
-  return nodes
-    .filter((node) => node.reachable)
-    .filter((node) => nodeState(node).uncounted.length === 0);
+  return nodes.filter((node) => node.reachable).filter(isCounted);
 }
 
 /** Both ends must report the link, since one of them may have just started. */

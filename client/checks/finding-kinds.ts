@@ -20,6 +20,7 @@ function notice(title: string, runbook: string): FindingKind {
 
 const diskFull = 'troubleshooting.md#disk-full';
 const failedReplica = 'troubleshooting.md#failed-replica-of-a-named-log';
+const machineLog = 'troubleshooting.md#reserved-log-is-not-ready';
 const nonVoter = 'troubleshooting.md#host-does-not-vote';
 const groups = 'troubleshooting.md#consumer-group-behind';
 const keyLimit = 'troubleshooting.md#key-limit';
@@ -38,6 +39,8 @@ export const findingKinds = {
   impaired: problem('Node not ready', 'troubleshooting.md#impaired-node'),
   disconnected: problem('Voters are not connected', 'troubleshooting.md#voters-not-connected'),
   growthIncomplete: problem('Growth is incomplete', nonVoter),
+  machinesWaiting: problem('State machines wait for their log', machineLog),
+  machinesMoving: problem('Membership change is incomplete', machineLog),
   readOnly: problem('Disk full', diskFull),
   noSpareSpace: problem('Streams refuse appends', spareSpace),
   keyLimit: problem('Key limit reached', keyLimit),

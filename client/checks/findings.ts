@@ -13,6 +13,7 @@ import type { Finding } from './finding-kinds.js';
 import { findingsOfKind, severityOf } from './finding-kinds.js';
 import { jobFindings } from './job-checks.js';
 import { archiveIn } from './log-checks.js';
+import { memberFindings, memberStateFindings } from './machine-log-checks.js';
 import { nodeFindings, stateFindings } from './node-checks.js';
 import { salvageAdvice } from './salvage-advice.js';
 import { spaceFindings } from './space-findings.js';
@@ -25,6 +26,8 @@ export function findingsOf(status: ClusterStatus, check: LogsCheck, nowMs: numbe
   const findings = [
     ...status.nodes.flatMap((node) => nodeFindings(node, nowMs)),
     ...stateFindings(status),
+    ...memberFindings(status, check, nowMs),
+    ...memberStateFindings(status, check),
     ...linkFindings(status),
     ...growthFindings(status, check),
     ...availabilityProblems(check),

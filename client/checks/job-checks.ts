@@ -6,6 +6,7 @@ import { asLogLogError } from '../../proto/errors.js';
 import type { JobSummary } from '../../proto/job-summary.js';
 import { jobSummaryService, keysWarningShare } from '../../proto/job-summary.js';
 import type { Finding } from './finding-kinds.js';
+import { isServed } from './log-checks.js';
 
 const keysRemedy =
   'remove finished jobs with queue.clean(), and set removeOnComplete and removeOnFail';
@@ -17,7 +18,7 @@ export interface JobsCheck {
   readonly failure?: string;
 }
 
-/** Asks one node that serves jobs, preferably the leader. Never rejects. */
+/** Asks one node that serves jobs, preferably the leader of their log. Never rejects. */
 export async function checkJobs(
   client: Client,
   { leader, nodes }: ClusterStatus,
@@ -31,7 +32,10 @@ export async function checkJobs(
   const [first] = hosts;
   if (first === undefined) return {};
   if (leader === null) return { failure: 'the cluster has no leader' };
-  const node = (hosts.find(({ id }) => id === leader) ?? first).id;
+  const machines = listed?.machines;
+  if (machines !== undefined && !isServed(machines))
+    return { failure: `log ${machines.name} is unavailable` };
+  const node = (hosts.find(({ id }) => id === machines?.leader) ?? first).id;
   try {
     const call = { node, service: jobSummaryService, payload: Buffer.alloc(0) };
     const reply = await client[internal].relay({ ...call, right: 'read' }, { timeoutMs });

@@ -29,16 +29,22 @@ export function spaceIn({ nodes, leader }: ClusterStatus): SpaceStatus | undefin
   return node?.reachable ? node.space : undefined;
 }
 
-/** Asks the leader of a named log. `clusterUrl` is the archive of the default log. Never rejects. */
+/** Whether requests to the log can succeed. If not, `availabilityProblems` says why, and other checks need not wait for it. */
+export function isServed({ id, leader }: LogInfo): boolean {
+  return id !== undefined && leader !== undefined;
+}
+
+/** Asks the leader of a log in the catalogue. `clusterUrl` is the archive of the default log. Never rejects. */
 export async function checkLeader(
   client: Client,
-  { name, leader }: LogInfo,
+  { name, id: logId, leader }: LogInfo,
   clusterUrl: string | undefined,
   timeoutMs: number,
 ): Promise<LeaderCheck> {
   const unchecked = (reason: string): LeaderCheck =>
     clusterUrl === undefined ? {} : { problem: `the archive was not checked: ${reason}` };
   if (leader === undefined) return unchecked('the log has no leader');
+  if (logId === undefined) return unchecked('the log is still being created');
   // Resolving the name takes a request of its own.
   const scope = new Scope(client.environment.clock, 'the request', { timeoutMs: 2 * timeoutMs });
   try {

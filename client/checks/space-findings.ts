@@ -1,5 +1,6 @@
 /** The findings about the disk space of streams and state machines. */
 import type { ClusterStatus } from '../calls.js';
+import { machineLogName } from '../../proto/machine-log.js';
 import type { SpaceStatus } from '../../proto/space.js';
 import { holdProblem, isSpareExhausted, isSpareLow } from '../../proto/space-checks.js';
 import type { LogsCheck } from './catalogue-checks.js';
@@ -38,7 +39,7 @@ export function spaceFindings(status: ClusterStatus, logs: LogsCheck): Finding[]
   return checks.flatMap(([kind, check]) => findingsOfKind(kind, textsFor(status, logs, check)));
 }
 
-/** Logs with the same finding share a line, which names none if it covers the log of `status` and all others. */
+/** Logs with the same finding share a line, which names none if it covers the log of `status`, or the reserved log, and all others. */
 function textsFor(status: ClusterStatus, { logs }: LogsCheck, check: SpaceCheck): string[] {
   const own = { name: '', leader: status.leader, nodes: status.nodes.map(({ id }) => id) };
   const all = [{ log: own, space: spaceIn(status) }, ...logs].flatMap(({ log, space }) =>
@@ -53,7 +54,8 @@ function textsFor(status: ClusterStatus, { logs }: LogsCheck, check: SpaceCheck)
     if (text) names.set(text, [...(names.get(text) ?? []), log.name]);
   }
   return [...names].map(([text, each]) => {
-    if (each[0] === '' && each.length === all.length) return text;
+    const isGeneral = each[0] === '' || (each[0] === machineLogName && each.length > 1);
+    if (isGeneral && each.length === all.length) return text;
     const list = each.map((name) => name || '(default)').join(', ');
     return `${each.length === 1 ? 'log' : 'logs'} ${list}: ${text}`;
   });

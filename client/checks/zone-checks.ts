@@ -35,7 +35,7 @@ export function nodesWithoutZone(members: Members): string[] {
     .map(({ id }) => id);
 }
 
-/** `members` come from the status of the default log. */
+/** `members` come from the status of the default log. The reserved log has the same voters, so the result covers it too. */
 export function defaultLogRisks(members: Members): ZoneRisk[] {
   const zones = new Zones(members);
   const voters = members.filter(({ votes }) => votes).map(({ id }) => id);

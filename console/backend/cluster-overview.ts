@@ -3,7 +3,9 @@ import type { ClusterStatus } from '../../client/calls.js';
 import type { Client } from '../../client/client.js';
 import type { Retention } from '../../common/wording.js';
 import { conditionOf, roleOf } from '../../common/wording.js';
-import type { LogInfo } from '../../proto/logs.js';
+import type { ListLogsReply, LogInfo } from '../../proto/logs.js';
+import { allLogs } from '../../proto/logs.js';
+import { machineLogName } from '../../proto/machine-log.js';
 import type { Route } from '../../streams/state/stream-command.js';
 import type { Streams } from '../../streams/streams.js';
 import type { CheckedLog, LogsCheck } from '../../client/checks/catalogue-checks.js';
@@ -14,8 +16,8 @@ import { faultTolerance } from '../../client/checks/fault-tolerance.js';
 import { findingsOf } from '../../client/checks/findings.js';
 import { checkGroups } from '../../streams/checks/group-checks.js';
 import { checkJobs } from '../../client/checks/job-checks.js';
-import type { LeaderCheck } from '../../client/checks/log-checks.js';
-import { archiveIn, checkLeader, spaceIn } from '../../client/checks/log-checks.js';
+import { archiveIn, checkLeader } from '../../client/checks/log-checks.js';
+import { checkMembers } from '../../client/checks/machine-log-checks.js';
 import { checkShards } from '../../streams/checks/shard-checks.js';
 import { defaultLogRisks, namedLogRisks, withZones } from '../../client/checks/zone-checks.js';
 import type { ArchiveLag, FindingGroup, LogRow, NodeRow, Overview } from './console-messages.js';
@@ -50,10 +52,12 @@ interface Survey {
 
 type MachinesCheck = Required<Pick<LogsCheck, 'shards' | 'groups' | 'jobs'>>;
 
+type ReplicasCheck = Omit<CheckedLog, 'log' | 'earlierOffset'>;
+
 export interface Sources {
   /** Has every permission. */
   readonly client: Client;
-  /** The retention of the default log, if this process knows it. */
+  /** The retention of the default and the reserved log, if this process knows it. */
   readonly retention: Retention | undefined;
   /** Absent without `--streams`. Returns undefined until the streams are open. */
   readonly streams?: (() => Streams | undefined) | undefined;
@@ -85,7 +89,7 @@ export class ClusterSurvey {
   readonly #client: Client;
   readonly #sources: Sources;
   readonly #survey = new Cached<Survey>();
-  readonly #leaders = new Cached<ReadonlyMap<string, LeaderCheck>>();
+  readonly #leaders = new Cached<ReadonlyMap<string, ReplicasCheck>>();
   readonly #machines = new Cached<MachinesCheck>();
   #lastMachines: { readonly check: MachinesCheck; readonly atMs: number } | undefined;
   /** The commit offsets of named logs in the previous survey, by key. */
@@ -96,12 +100,12 @@ export class ClusterSurvey {
     this.#sources = sources;
   }
 
-  /** Includes the default log, whose status every client may request, and the named logs that are visible. */
+  /** Includes the default and the reserved log, whose status every client may request, and the named logs that are visible. */
   async overview({ sees, reads }: Visibility, routes: readonly Route[]): Promise<Overview> {
     const { timeMs, status, check } = await this.#survey.get(surveyAgeMsMax, () => this.#load());
     const visible: LogsCheck = {
       ...check,
-      logs: check.logs.filter(({ log }) => sees(log.name)),
+      logs: check.logs.filter(({ log }) => log.name === machineLogName || sees(log.name)),
       unregistered: check.unregistered.filter(({ name }) => sees(name)),
       zoneRisks: check.zoneRisks.filter(({ log }) => log === '' || sees(log)),
     };
@@ -113,8 +117,9 @@ export class ClusterSurvey {
       timeMs,
       term: status.term,
       nodes: status.nodes.map((node) => nodeRow(node, first.leader)),
-      logs: [first, ...visible.logs.map((log) => namedLogRow(log, hasArchive))].map((log) => ({
+      logs: [first, ...visible.logs.map((log) => listedLogRow(log, hasArchive))].map((log) => ({
         ...log,
+        ...(log.name === machineLogName && { retention: first.retention }),
         prefix: routes.find(({ logs }) => logs.includes(log.name))?.prefix,
       })),
       faultTolerance: faultTolerance(status, visible).text,
@@ -126,16 +131,12 @@ export class ClusterSurvey {
     const timeMs = Date.now();
     const status = await this.#client.status({ timeoutMs });
     const isReachable = status.nodes.some(({ reachable }) => reachable);
-    const {
-      logs,
-      unregistered,
-      nodes: hosts,
-      hiddenCount = 0,
-    } = isReachable
+    const list: ListLogsReply = isReachable
       ? await this.#client.logs.list({ linearizable: false })
       : { logs: [], unregistered: [], nodes: [] };
-    const url = archiveIn(status)?.url;
-    const leaders = await this.#leaders.get(leaderAgeMsMax, () => this.#askLeaders(logs, url));
+    const { unregistered, nodes: hosts, hiddenCount = 0 } = list;
+    const logs = allLogs(list);
+    const leaders = await this.#leaders.get(leaderAgeMsMax, () => this.#askLeaders(logs, status));
     const earlier = this.#earlier;
     this.#earlier = new Map(logs.map((log) => [log.key, commitOffsetOf(log.replicas)]));
     const check: LogsCheck = {
@@ -148,7 +149,7 @@ export class ClusterSurvey {
       hiddenCount,
       zoneRisks: [
         ...defaultLogRisks(status.nodes),
-        ...namedLogRisks(logs, withZones(hosts, status.nodes)),
+        ...namedLogRisks(list.logs, withZones(hosts, status.nodes)),
       ],
     };
     return { timeMs, status, check: { ...check, ...(await this.#checkMachines(status, check)) } };
@@ -173,11 +174,15 @@ export class ClusterSurvey {
 
   async #askLeaders(
     logs: readonly LogInfo[],
-    url: string | undefined,
-  ): Promise<ReadonlyMap<string, LeaderCheck>> {
-    const checks = logs.map(
-      async (log) => [log.key, await checkLeader(this.#client, log, url, timeoutMs)] as const,
-    );
+    status: ClusterStatus,
+  ): Promise<ReadonlyMap<string, ReplicasCheck>> {
+    const checks = logs.map(async (log) => {
+      const [leader, members] = await Promise.all([
+        checkLeader(this.#client, log, archiveIn(status)?.url, timeoutMs),
+        checkMembers(this.#client, log, status, timeoutMs),
+      ]);
+      return [log.key, { ...leader, members }] as const;
+    });
     return new Map(await Promise.all(checks));
   }
 }
@@ -224,11 +229,10 @@ function defaultLogRow(status: ClusterStatus, retention: Retention | undefined):
     })),
     retention,
     archive: archiveLag(status),
-    space: spaceIn(status),
   };
 }
 
-function namedLogRow(checked: CheckedLog, hasArchive: boolean): LogRow {
+function listedLogRow(checked: CheckedLog, hasArchive: boolean): LogRow {
   const { log, archive, problem, space } = checked;
   const { name, leader, replicas, retention } = log;
   return {

@@ -27,6 +27,9 @@ export const searchTextLengthMax = 256;
 /** The machine of keys, locks and jobs. Its entries contain their values. */
 export const recordsMachine = 'loglog/jobs';
 
+/** `machineLogName`, whose module the page cannot load. */
+export const reservedLog = '_machines';
+
 /** The server sends a message at least this often. */
 export const heartbeatMs = 1000;
 
@@ -139,7 +142,7 @@ export interface LogRow {
   /** On the disk of the largest replica. */
   readonly bytes: number;
   readonly replicas: readonly ReplicaRow[];
-  /** Absent for the default log if the console does not know the options of the nodes. */
+  /** Absent for the default and the reserved log if the console does not know the options of the nodes. */
   readonly retention: Retention | undefined;
   readonly archive?: ArchiveLag | undefined;
   readonly space?: SpaceStatus | undefined;

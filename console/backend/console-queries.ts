@@ -6,13 +6,13 @@ import { checkOptions, optionTypes } from '../../common/option-types.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { Inspector } from '../../records/inspector.js';
 import type { Allowed, Principal } from '../../server/index.js';
-import { coversLog, defaultLog, seesLog } from '../../server/index.js';
+import { coversLog, defaultLog, permissionName, seesLog } from '../../server/index.js';
 import type { Streams } from '../../streams/streams.js';
 import type { Sources } from './cluster-overview.js';
 import { ClusterSurvey } from './cluster-overview.js';
 import type { InputOf, Overview, QueryName, ResultOf } from './console-messages.js';
 import { rowsMax } from './console-messages.js';
-import { consumersIn, namedLogsOf } from '../../client/checks/consumer-lags.js';
+import { consumersIn, logNamesOf } from '../../client/checks/consumer-lags.js';
 import { GroupBrowser } from './group-browser.js';
 import { LogBrowser } from './log-browser.js';
 import { RecordBrowser } from './record-browser.js';
@@ -101,8 +101,9 @@ export function queriesOn(sources: Sources, inspector: Inspector): OpenQuery {
 function consumerQueries({ client }: Sources): QueryTable<'consumers'> {
   const list = async (principal: Principal): Promise<ResultOf<'consumers'>> => {
     const { rules } = principal.demand('status');
-    const logs = [null, ...(await namedLogsOf(client, consumersTimeoutMs))].filter(
-      (log) => rules.rights.has('read') && coversLog(rules, 'read', log ?? defaultLog),
+    const logs = [null, ...(await logNamesOf(client, consumersTimeoutMs))].filter(
+      (log) =>
+        rules.rights.has('read') && coversLog(rules, 'read', permissionName(log ?? defaultLog)),
     );
     const { rows, unchecked } = await consumersIn(client, logs, consumersTimeoutMs);
     return { rows: rows.slice(0, rowsMax), count: rows.length, unchecked };
@@ -126,16 +127,22 @@ function logQueries(
       rules().rights.has('read') && coversLog(rules(), 'read', log);
     // The routes are stream data.
     const routes = reads() ? await streams?.()?.[internal].routes() : [];
-    return survey.overview({ sees: (log) => seesLog(rules(), log), reads }, routes ?? []);
+    return survey.overview(
+      { sees: (log) => seesLog(rules(), permissionName(log)), reads },
+      routes ?? [],
+    );
   };
   const onLog = <Result>(
     name: string,
     principal: Principal,
     read: (browser: LogBrowser, signal: AbortSignal) => AsyncIterable<Result>,
   ): Query<Result> => ({
-    authorize: () => principal.demand('read', 'read', name || defaultLog),
+    authorize: () => principal.demand('read', 'read', permissionName(name || defaultLog)),
     results: (signal) =>
-      read(new LogBrowser(name === '' ? client : client.log(name), signal), signal),
+      read(
+        new LogBrowser(name === '' ? client : client.log(name), signal, name || undefined),
+        signal,
+      ),
   });
   return {
     overview: (_input, principal) => ({
@@ -222,7 +229,7 @@ function groupQueries(sources: Sources): QueryTable<'groups' | 'group'> {
   };
 }
 
-/** Keys, locks and jobs are the content of the default log. */
+/** Keys, locks and jobs have the permissions of the default log. */
 function recordQueries(browser: RecordBrowser): QueryTable<keyof RecordBrowser> {
   const query =
     <Input, Result>(repeat: typeof polled, read: (input: Input) => Promise<Result>) =>

@@ -1,4 +1,4 @@
-/** An entry as the page shows it. The records of streams and state machines are decoded. */
+/** An entry as the page shows it. Only the records in a log of state machines are decoded. */
 import { kindOf } from '../../common/data-kind.js';
 import type { Entry } from '../../proto/entries.js';
 import { machineNameIn } from '../../proto/machine-entries.js';
@@ -10,38 +10,49 @@ import type { TextFinder } from './text-finder.js';
 
 const previewBytesMax = 192;
 
-/** The values of keys and the data of jobs may be secrets, so their entries are sent only when they are opened. */
-function isConcealed(entry: Buffer): boolean {
-  return machineNameIn(entry) === recordsMachine;
+export interface ShownEntry extends Pick<Entry, 'offset' | 'time' | 'data'> {
+  /** Whether its log holds state machines. */
+  readonly decodes: boolean;
 }
 
-export function rowOf({ offset, time, data }: Entry): EntryRow {
-  const shownBytes = isConcealed(data) ? 0 : previewBytesMax;
+/** The values of keys and the data of jobs may be secrets, so their entries are sent only when they are opened. */
+function isConcealed({ data, decodes }: ShownEntry): boolean {
+  return decodes && machineNameIn(data) === recordsMachine;
+}
+
+function operationsOf({ data, decodes }: ShownEntry): DecodedOperation[] | undefined {
+  return decodes ? decodeEntry(data) : undefined;
+}
+
+export function rowOf(entry: ShownEntry): EntryRow {
+  const { offset, time, data } = entry;
+  const shownBytes = isConcealed(entry) ? 0 : previewBytesMax;
   return {
     offset,
     timeMs: time.getTime(),
     bytes: data.length,
     kind: kindOf(data),
     preview: data.toString('base64', 0, shownBytes),
-    record: recordView(data, 1, shownBytes),
+    record: recordView(entry, 1, shownBytes),
     ...(shownBytes === 0 && { isConcealed: true }),
   };
 }
 
-export function detailsOf({ time, data }: Entry, at: number): EntryDetails {
+export function detailsOf(entry: ShownEntry, at: number): EntryDetails {
+  const { time, data } = entry;
   return {
     at,
     bytes: data.length,
     data: data.toString('base64', at, at + sliceBytesMax),
     timeMs: time.getTime(),
     kind: kindOf(data),
-    record: recordView(data, rowsMax, sliceBytesMax),
+    record: recordView(entry, rowsMax, sliceBytesMax),
   };
 }
 
 /** The operations that are shown share `bytesMax` equally. */
-function recordView(entry: Buffer, countMax: number, bytesMax: number): RecordView | undefined {
-  const all = decodeEntry(entry);
+function recordView(entry: ShownEntry, countMax: number, bytesMax: number): RecordView | undefined {
+  const all = operationsOf(entry);
   if (all === undefined) return undefined;
   const shown = all.slice(0, countMax);
   const operations = shown.map((operation) => ({
@@ -54,12 +65,13 @@ function recordView(entry: Buffer, countMax: number, bytesMax: number): RecordVi
 }
 
 /** The first match in an entry. A record is searched as it is shown, without its framing. */
-export function matchIn({ offset, time, data }: Entry, finder: TextFinder): EntryMatch | undefined {
-  const operations = decodeEntry(data);
+export function matchIn(entry: ShownEntry, finder: TextFinder): EntryMatch | undefined {
+  const { offset, time, data } = entry;
+  const operations = operationsOf(entry);
   for (const [index, text] of (operations?.map(searchable) ?? [data]).entries()) {
     const [found] = finder.matchesIn(text);
     if (found === undefined) continue;
-    const excerpt = isConcealed(data)
+    const excerpt = isConcealed(entry)
       ? {
           before: `${recordsMachine}: …`,
           match: found.excerpt.match,

@@ -1,5 +1,6 @@
 /** Reads one screen of a log at a time, at a cost that does not depend on the length or speed of the log. */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { LogContent } from '../../client/checks/log-content.js';
 import type { Client } from '../../client/client.js';
 import { verifyPage } from '../../client/read/pages.js';
 import type { ReadOptions } from '../../client/read/read-options.js';
@@ -7,7 +8,9 @@ import { Semaphore } from '../../common/semaphore.js';
 import type { Entry } from '../../proto/entries.js';
 import { entriesOf } from '../../proto/entries.js';
 import { LogLogError } from '../../proto/errors.js';
+import { isOldRecord } from '../../proto/machine-entries.js';
 import type { Page } from '../../proto/service.js';
+import { isRecord } from '../../streams/entry-decoder.js';
 import type {
   CursorRow,
   EntryDetails,
@@ -18,6 +21,7 @@ import type {
   ResultOf,
 } from './console-messages.js';
 import { rowsMax, searchBytesMax } from './console-messages.js';
+import type { ShownEntry } from './entry-views.js';
 import { detailsOf, matchIn, rowOf } from './entry-views.js';
 import { TextFinder } from './text-finder.js';
 
@@ -47,8 +51,11 @@ const reads = new Semaphore(
 export class LogBrowser {
   readonly #client: Client;
   readonly #call: { readonly signal: AbortSignal; readonly timeoutMs: number };
+  readonly #content: LogContent;
 
-  constructor(client: Client, signal: AbortSignal) {
+  /** `name` is that of the client's log; undefined for the default log. */
+  constructor(client: Client, signal: AbortSignal, name?: string) {
+    this.#content = new LogContent(client, name);
     this.#client = client;
     this.#call = { signal, timeoutMs };
   }
@@ -216,11 +223,20 @@ export class LogBrowser {
     return { from, rows };
   }
 
-  #read(offset: number, limit: number): Promise<Page & { entries: Entry[] }> {
+  #read(offset: number, limit: number): Promise<Page & { entries: ShownEntry[] }> {
     return reads.run(async () => {
       const page = await this.#client.readPage({ ...this.#call, offset, limit });
       const batches = verifyPage(page, offset).filter(({ header }) => header.kind === 'data');
-      return { ...page, entries: batches.flatMap((batch) => [...entriesOf(batch)]) };
+      const entries = batches
+        .flatMap((batch) => [...entriesOf(batch)])
+        .filter((entry) => !isOldRecord(entry, page.recordsEnd));
+      const decodes =
+        entries.some(({ data }) => isRecord(data)) &&
+        (await this.#content.holdsMachines(this.#call));
+      return {
+        ...page,
+        entries: entries.map(({ offset, time, data }) => ({ offset, time, data, decodes })),
+      };
     });
   }
 }

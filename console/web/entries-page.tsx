@@ -2,7 +2,7 @@
 import type { VNode } from 'preact';
 import { formatSize, shardText } from '../../common/wording.js';
 import type { EntryRange, EntryRow, LogRow } from '../backend/console-messages.js';
-import { rowsMax } from '../backend/console-messages.js';
+import { reservedLog, rowsMax } from '../backend/console-messages.js';
 import type { Choice, Format } from './data-formats.js';
 import { asHex, asText, formatFor, fromBase64, visible } from './data-formats.js';
 import { FormatChoice, formatOf } from './data-viewer.js';
@@ -47,7 +47,10 @@ export function EntriesPage(
       {log && <LogFacts log={log} />}
       {log && <Reclaiming log={log} />}
       {find === undefined ? (
-        <Entries parameters={parameters} exists={log !== undefined} />
+        <Entries
+          parameters={parameters}
+          takesEntries={log !== undefined && log.space === undefined && !name.endsWith(reservedLog)}
+        />
       ) : (
         <Repeatable key={`${from} ${find}`}>
           <EntrySearch parameters={parameters} />
@@ -58,7 +61,10 @@ export function EntriesPage(
   );
 }
 
-function Entries({ parameters, exists }: Pick<Address, 'parameters'> & { exists: boolean }): VNode {
+function Entries({
+  parameters,
+  takesEntries,
+}: Pick<Address, 'parameters'> & { takesEntries: boolean }): VNode {
   const { name = '', from, before, time, entry } = parameters;
   const format = formatOf(parameters['format']);
   const isLive = (from ?? before ?? time) === undefined;
@@ -78,7 +84,7 @@ function Entries({ parameters, exists }: Pick<Address, 'parameters'> & { exists:
           )}
           {range?.entries.length === 0 && (
             <Empty title={isLive ? 'Waiting for entries' : 'No entries in this range'}>
-              {isLive && exists && (
+              {isLive && takesEntries && (
                 <code>{commandLine('append', ['hello'], name ? ['--log', name] : [])}</code>
               )}
             </Empty>

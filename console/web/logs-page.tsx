@@ -2,6 +2,7 @@
 import type { VNode } from 'preact';
 import { formatSize, shardText } from '../../common/wording.js';
 import type { LogRow } from '../backend/console-messages.js';
+import { reservedLog } from '../backend/console-messages.js';
 import { visibleName } from './data-formats.js';
 import { absent, duration } from './display-units.js';
 import { linkTo } from './page-address.js';
@@ -12,6 +13,7 @@ import type { Tone } from './widgets.js';
 import { Badge } from './widgets.js';
 
 export function logTitle(name: string): string {
+  if (name === reservedLog) return 'Streams, keys and jobs';
   return name === '' ? 'Default log' : name;
 }
 
@@ -167,6 +169,7 @@ export function LogsPage({ logs }: { logs: readonly LogRow[] }): VNode {
                   <a class="row-link" href={linkTo('log', { name: log.name })}>
                     {logTitle(log.name)}
                   </a>
+                  {log.name === reservedLog && <span class="muted"> {log.name}</span>}
                   {log.prefix !== undefined && (
                     <span class="muted"> shard of {shardText(log.prefix)}</span>
                   )}
@@ -188,7 +191,7 @@ export function LogsPage({ logs }: { logs: readonly LogRow[] }): VNode {
       </section>
       <ConsumerTable />
       {logs.some(({ space }) => space !== undefined) && <SpaceTable logs={logs} />}
-      {logs.every(({ name }) => name === '') && (
+      {logs.every(({ name }) => name === '' || name === reservedLog) && (
         <p class="muted">
           Create a named log with <code>{commandLine('logs create NAME')}</code>.
         </p>

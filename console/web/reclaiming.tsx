@@ -13,21 +13,13 @@ const builtInMachines: ReadonlyMap<string, string> = new Map([
   [recordsMachine, 'Keys, locks and jobs'],
 ]);
 
-/** The limits, which apply to all entries. Without one, only the entries that applications have appended stay forever. */
+/** The limits of a log. A log of state machines shrinks without any. */
 export function retentionSummary({ retention, space }: LogRow): string {
   const limits = retention && retentionText(retention);
   if (space?.reclaims !== true) return limits ?? 'unknown';
   return limits === undefined || limits === retentionText({})
     ? 'until superseded'
     : `until superseded; ${limits}`;
-}
-
-function ownEntriesText({ retention }: LogRow): string {
-  if (retention === undefined) return 'are kept unless the nodes have a retention limit';
-  const limits = retentionText(retention);
-  return limits === retentionText({})
-    ? 'are kept forever'
-    : `are kept within the limits (${limits})`;
 }
 
 /** Only logs with streams or state machines report their space. */
@@ -53,7 +45,6 @@ export function Reclaiming({ log }: { log: LogRow }): VNode | null {
             <code>{commandLine('reclaim')}</code>.
           </>
         )}{' '}
-        Entries from <code>client.append</code> {ownEntriesText(log)}.{' '}
         <a href="runbooks/retention.html#reclaiming" target="_blank">
           Details
         </a>

@@ -10,6 +10,8 @@ import { isPassed, readinessOf } from '../../common/node-checks.js';
 import { systemClock } from '../../common/system.js';
 import { asLogLogError } from '../../proto/errors.js';
 import type { LogInfo } from '../../proto/logs.js';
+import { allLogs } from '../../proto/logs.js';
+import { isMachineLog } from '../../proto/machine-log.js';
 import type { ConsoleHandler } from './console-routes.js';
 import { isConsoleRequest, routeUpgrades } from './console-routes.js';
 import { exportGroups } from './group-metrics.js';
@@ -81,6 +83,19 @@ export class HttpObserver implements Observer {
       },
       async () =>
         new Map((await knownLogs(service)).map(({ name, leader }) => [name, leader ? 1 : 0])),
+    );
+    this.metrics.gauge(
+      {
+        name: 'machine_log_is_ready',
+        help: '0 while a reserved log is being created, or is following a change of its members.',
+        label: 'log',
+      },
+      async () =>
+        new Map(
+          (await knownLogs(service))
+            .filter(({ name }) => isMachineLog(name))
+            .map(({ name, state }) => [name, Number(state === 'ready')]),
+        ),
     );
     this.metrics.gauge({ name: 'server_is_ready', help: '1 if /readyz succeeds.' }, async () =>
       Number(isPassed(readinessOf(await this.#status()))),
@@ -179,7 +194,7 @@ export class HttpObserver implements Observer {
 async function knownLogs(service: ObservedService): Promise<readonly LogInfo[]> {
   const { signal } = new AbortController();
   const reply = await service.listLogs({ linearizable: false }, signal).catch(() => undefined);
-  return reply?.logs ?? [];
+  return reply === undefined ? [] : allLogs(reply);
 }
 
 /** A replica that is not running exports no other series. */

@@ -33,6 +33,7 @@ export function exportZones(metrics: Metrics, service: Source): void {
       const list = await service.listLogs({ linearizable: false }, signal).catch(() => undefined);
       const voters = members.filter(({ votes }) => votes).map(({ id }) => id);
       const zones = new Zones(members);
+      // The reserved log has the voters of the default log, so one series covers both.
       return new Map(
         [{ name: '', nodes: voters }, ...(list?.logs ?? [])].map(({ name, nodes }) => [
           name,

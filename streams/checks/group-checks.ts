@@ -7,6 +7,7 @@ import { formatSize } from '../../common/wording.js';
 import { asLogLogError } from '../../proto/errors.js';
 import type { Streams } from '../streams.js';
 import type { Backlog } from '../workers/backlogs.js';
+import { isServed } from '../../client/checks/log-checks.js';
 import type { Finding } from '../../client/checks/finding-kinds.js';
 
 /** A loss cannot be repaired, so after this time it no longer changes the exit status. */
@@ -19,7 +20,7 @@ export async function checkGroups(
   timeoutMs: number,
   open?: Streams,
 ): Promise<Finding[]> {
-  if (leader === null || !(open || (await servesStreams(client, timeoutMs)))) return [];
+  if (leader === null || !(await servesStreams(client, timeoutMs, open !== undefined))) return [];
   const { Streams } = await import('../streams.js');
   const scope = new Scope(client.environment.clock, 'counting their backlogs', { timeoutMs });
   const check = async ({ groups }: Streams): Promise<Finding[]> =>
@@ -37,10 +38,17 @@ export async function checkGroups(
   }
 }
 
-export async function servesStreams(client: Client, timeoutMs: number): Promise<boolean> {
+/** False while the log of the streams is unavailable, which has a finding of its own. `isOpen` says that the caller serves them. */
+export async function servesStreams(
+  client: Client,
+  timeoutMs: number,
+  isOpen = false,
+): Promise<boolean> {
   const listed = await client.logs.list({ linearizable: false, timeoutMs }).catch(() => undefined);
-  return (listed?.nodes ?? []).some(
-    ({ reachable, services }) => reachable && services.includes('streams'),
+  const { machines, nodes = [] } = listed ?? {};
+  if (machines !== undefined && !isServed(machines)) return false;
+  return (
+    isOpen || nodes.some(({ reachable, services }) => reachable && services.includes('streams'))
   );
 }
 

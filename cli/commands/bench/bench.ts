@@ -7,7 +7,6 @@ import { appendFor, bulkFor, fill, readAllOf, tailFor } from './client-load.js';
 import type { LedgerCheck, Ledger } from './ledger.js';
 import type { Report } from './measurement.js';
 import { checkLine, observed, reportJson, reportLines } from './measurement.js';
-import { withScratchLog } from './scratch-log.js';
 import type { JsonOption } from '../../shared/command-options.js';
 import {
   callTimeoutMs,
@@ -259,14 +258,10 @@ async function run(
   if (options.log !== undefined && (nodes !== undefined || cluster === undefined)) {
     throw invalid('--log requires a running cluster; set --cluster');
   }
-  const onRunning = (client: Client): Promise<Report> =>
-    options.log === undefined && command.name() !== 'read'
-      ? withScratchLog(client, options.timeout ?? callTimeoutMs, (log) => work(log, false))
-      : work(client, false);
   // --nodes outranks LOGLOG_CLUSTER.
   const report =
     nodes === undefined && cluster !== undefined
-      ? await withLeader(cluster, options, onRunning)
+      ? await withLeader(cluster, options, (client) => work(client, false))
       : await withTemporaryCluster(
           { count: nodes ?? nodesDefault, name: 'bench' },
           ({ addresses }, signal) =>

@@ -5,6 +5,7 @@ import { internal } from '../../../client/internal.js';
 import { conditionOf, formatSize, retentionText, shardText } from '../../../common/wording.js';
 import type { Client, ListLogsReply, LogInfo } from '../../../index.js';
 import { LogLogError } from '../../../proto/errors.js';
+import { allLogs } from '../../../proto/logs.js';
 import { examples, orDeadline, timeoutOption, withClient } from '../../shared/command-options.js';
 import { listEvenWithoutQuorum } from '../../shared/log-selection.js';
 import { describeError, formatTable, printResult, warn } from '../../shared/output.js';
@@ -50,8 +51,9 @@ async function untilLogsStarted(client: Client, directory: string): Promise<void
   const { storedReplicas, systemDisk } = await import('../../../server/index.js');
   const { length } = await storedReplicas(systemDisk, directory);
   for (const endMs = clock.monotonicMs() + startMsMax; clock.monotonicMs() < endMs;) {
-    const { logs, unregistered } = await client.logs.list();
-    const isComplete = logs.length + unregistered.length >= length;
+    const list = await client.logs.list();
+    const logs = allLogs(list);
+    const isComplete = logs.length + list.unregistered.length >= length;
     if (isComplete && logs.every(({ leader }) => leader !== undefined)) return;
     await new Promise<void>((resolve) => clock.after(startPollMs, resolve));
   }
@@ -88,9 +90,10 @@ async function routesOf(
   return await orDeadline(timeoutMs, 'the request', streams[internal].routes());
 }
 
-function listLines({ logs, nodes, unregistered }: Listing): string[] {
+function listLines(listing: Listing): string[] {
+  const { logs, nodes, unregistered } = listing;
   const notes = [
-    ...logs.flatMap((log) =>
+    ...allLogs(listing).flatMap((log) =>
       replicaProblems(log).map((problem) => `log ${log.name} on ${problem}`),
     ),
     ...unregistered.map(

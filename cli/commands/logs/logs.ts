@@ -4,6 +4,8 @@ import { unknownLog } from '../../../client/catalogue.js';
 import { internal } from '../../../client/internal.js';
 import { retentionText } from '../../../common/wording.js';
 import type { Client, LogInfo, LogRetention } from '../../../index.js';
+import { LogLogError } from '../../../proto/errors.js';
+import { machineLogName } from '../../../proto/machine-log.js';
 import {
   examples,
   parseAge,
@@ -136,6 +138,10 @@ async function deleteShard(client: Client, name: string, options: LogsOptions): 
 }
 
 async function findLog({ logs }: Client, name: string, options: LogsOptions): Promise<LogInfo> {
+  if (name === machineLogName) {
+    const reason = `log ${name} is part of the cluster; it has the retention options of the nodes, and cannot be deleted`;
+    throw new LogLogError('CHANGE_REJECTED', reason);
+  }
   const log = (await logs.list(limitOf(options))).logs.find((each) => each.name === name);
   if (log === undefined) throw unknownLog(name);
   return log;

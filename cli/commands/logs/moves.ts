@@ -7,6 +7,8 @@ import { formatSize } from '../../../common/wording.js';
 import type { Client, ListLogsReply, LogInfo, MoveLogOptions } from '../../../index.js';
 import { LogLogError } from '../../../proto/errors.js';
 import type { UnregisteredReplica } from '../../../proto/logs.js';
+import { allLogs } from '../../../proto/logs.js';
+import { machineLogName } from '../../../proto/machine-log.js';
 import { examples, parseLogName, timeoutOption, withClient } from '../../shared/command-options.js';
 import { printResult, warn, withProgress } from '../../shared/output.js';
 import { listWithZones, warnOfPlacement, warnOfPlan } from '../../shared/zone-warnings.js';
@@ -123,9 +125,11 @@ async function adoptSelected(
     await printPlacement(options, log);
     await warnOfPlacement(client, log);
   }
+  // The routes are stored in the reserved log, so an older copy of it may lack those of any shard.
+  const hasOldRoutes = copies.some(({ name }) => name === machineLogName);
   const selected = [
     ...copies,
-    ...list.logs.filter(({ name }) => [undefined, name].includes(wanted)),
+    ...list.logs.filter(({ name }) => hasOldRoutes || [undefined, name].includes(wanted)),
   ];
   const routes = selected.some(({ name }) => isShardName(name))
     ? await restoreRoutes(client, options)
@@ -152,11 +156,15 @@ async function restoreRoutes(client: Client, options: AdoptOptions): Promise<num
 
 /** Throws unless all selected replicas can be adopted. */
 function adoptable(
-  { logs, unregistered }: ListLogsReply,
+  list: ListLogsReply,
   wanted: string | undefined,
   replace: boolean,
 ): UnregisteredReplica[] {
-  const selected = unregistered.filter(({ name, key }) => [undefined, name, key].includes(wanted));
+  // The placeholder of a reserved log that does not exist yet has no key.
+  const logs = allLogs(list).filter(({ key }) => key !== '');
+  const selected = list.unregistered.filter(({ name, key }) =>
+    [undefined, name, key].includes(wanted),
+  );
   const copies = [...new Map(selected.map((replica) => [replica.key, replica])).values()];
   for (const { name } of copies) {
     const rivals = copies

@@ -3,8 +3,10 @@ import type { LogsCheck } from '../../../client/checks/catalogue-checks.js';
 import { availabilityProblems } from '../../../client/checks/catalogue-checks.js';
 import { linkFindings } from '../../../client/checks/fault-tolerance.js';
 import { textsOf } from '../../../client/checks/finding-kinds.js';
+import { machineLogIn, memberStateFindings } from '../../../client/checks/machine-log-checks.js';
 import { stateFindings } from '../../../client/checks/node-checks.js';
 import type { ClusterStatus } from '../../../index.js';
+import { machineLogName } from '../../../proto/machine-log.js';
 import { nodeState } from '../../../proto/node-state.js';
 
 type MemberStatus = ClusterStatus['nodes'][number];
@@ -34,19 +36,26 @@ export function healthFailure(status: ClusterStatus, logs: LogsCheck): string | 
 }
 
 function logFailure({ leader }: ClusterStatus, logs: LogsCheck): string | undefined {
-  // An unregistered replica serves no clients, and may be a leftover.
-  const faults = textsOf(availabilityProblems({ ...logs, unregistered: [] }));
+  // An unregistered replica serves no clients, and may be a leftover. But machines wait for the only copy of their log.
+  const unregistered = logs.unregistered.filter(
+    ({ name }) => name === machineLogName && machineLogIn(logs) === undefined,
+  );
+  const faults = textsOf(availabilityProblems({ ...logs, unregistered }));
   if (leader === null) faults.unshift('the cluster has no leader');
   return faults.length === 0 ? undefined : `not ready: ${faults.join('; ')}`;
 }
 
 /** Concerns only the voters of replicated logs, since no other node has to stand in for a stopped one. */
-function quorumFailure(status: ClusterStatus, { logs }: LogsCheck): string | undefined {
+function quorumFailure(status: ClusterStatus, check: LogsCheck): string | undefined {
   const voters = status.nodes.filter(({ votes }) => votes).map(({ id }) => id);
-  const needed = [voters, ...logs.map(({ log }) => log.nodes)]
+  const needed = [voters, ...check.logs.map(({ log }) => log.nodes)]
     .filter((ids) => ids.length > 1)
     .flat();
   const nodes = status.nodes.filter(({ id }) => needed.includes(id));
-  const faults = textsOf([...stateFindings({ ...status, nodes }), ...linkFindings(status)]);
+  const faults = textsOf([
+    ...stateFindings({ ...status, nodes }),
+    ...memberStateFindings({ ...status, nodes }, check),
+    ...linkFindings(status),
+  ]);
   return faults.length === 0 ? undefined : `not safe to stop a node: ${faults.join('; ')}`;
 }

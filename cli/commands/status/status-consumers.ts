@@ -2,6 +2,7 @@
 import type { LogsCheck } from '../../../client/checks/catalogue-checks.js';
 import { consumersIn } from '../../../client/checks/consumer-lags.js';
 import type { Consumers } from '../../../client/checks/consumer-rows.js';
+import { isServed } from '../../../client/checks/log-checks.js';
 import type { Client, ClusterStatus } from '../../../index.js';
 import { consumerLines } from '../../shared/consumer-table.js';
 
@@ -16,7 +17,7 @@ export async function checkConsumers(
   { logs }: LogsCheck,
   timeoutMs: number,
 ): Promise<{ readonly rows: Consumers['rows']; readonly lines: readonly string[] }> {
-  const named = logs.flatMap(({ log }) => (log.leader === undefined ? [] : [log.name]));
+  const named = logs.flatMap(({ log }) => (isServed(log) ? [log.name] : []));
   const names = leader === null ? named : [selected ?? null, ...named];
   const consumers = await consumersIn(client, names, timeoutMs);
   return { rows: consumers.rows, lines: consumerLines(consumers, shownConsumersMax) };

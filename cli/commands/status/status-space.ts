@@ -1,8 +1,15 @@
 /** Where the bytes of each log are, for `loglog status`. */
+import type { LogsCheck } from '../../../client/checks/catalogue-checks.js';
 import { spaceIn } from '../../../client/checks/log-checks.js';
+import { machineLogIn } from '../../../client/checks/machine-log-checks.js';
 import { formatSize } from '../../../common/wording.js';
 import type { ClusterStatus } from '../../../index.js';
 import type { SpaceStatus } from '../../../proto/space.js';
+
+/** The space of the reserved log or, with `--log`, of the selected one. */
+export function mainSpace(status: ClusterStatus, check: LogsCheck): SpaceStatus | undefined {
+  return machineLogIn(check)?.space ?? spaceIn(status);
+}
 
 export function spaceJson(space: SpaceStatus | undefined): object | null {
   if (space === undefined) return null;
@@ -19,9 +26,10 @@ export function spaceCells(space: SpaceStatus | undefined): string[] {
   );
 }
 
-export function spaceLines(status: ClusterStatus): string[] {
-  const parts = spaceCells(spaceIn(status)).flatMap((size, index) =>
+export function spaceLines(status: ClusterStatus, check: LogsCheck): string[] {
+  const parts = spaceCells(mainSpace(status, check)).flatMap((size, index) =>
     size === '-' ? [] : [`${size} ${spaceColumns[index]}`],
   );
-  return parts.length === 0 ? [] : [`space: ${parts.join(', ')}`];
+  const title = machineLogIn(check) === undefined ? 'space' : 'space of streams, keys and jobs';
+  return parts.length === 0 ? [] : [`${title}: ${parts.join(', ')}`];
 }
