@@ -3,13 +3,12 @@ import type { ClusterStatus } from '../calls.js';
 import { replicaProblems } from '../catalogue.js';
 import { formatElapsed, formatSize } from '../../common/wording.js';
 import type { ListLogsReply, LogInfo } from '../../proto/logs.js';
-import { machineLogName } from '../../proto/machine-log.js';
+import { isMachineLog, machineLogName } from '../../proto/machine-log.js';
 import type { Finding } from './finding-kinds.js';
 import { findingsOfKind } from './finding-kinds.js';
 import type { JobsCheck } from './job-checks.js';
 import type { LeaderCheck } from './log-checks.js';
 import { archiveIn } from './log-checks.js';
-import { isAwaited, machineLogIn } from './machine-log-checks.js';
 import type { ZoneRisk } from './zone-checks.js';
 import { nodesWithoutZone, riskLines } from './zone-checks.js';
 
@@ -42,14 +41,35 @@ export interface LogsCheck {
 
 export const noLogs: LogsCheck = { logs: [], unregistered: [], hiddenCount: 0, zoneRisks: [] };
 
+export function machineLogIn({ logs }: Pick<LogsCheck, 'logs'>): CheckedLog | undefined {
+  return logs.find(({ log }) => log.name === machineLogName);
+}
+
+/** The replicas of a reserved log that the catalogue lacks. Machines wait until one is adopted. */
+export function unadoptedMachineLogs(check: LogsCheck): LogsCheck['unregistered'] {
+  return machineLogIn(check) === undefined
+    ? check.unregistered.filter(({ name }) => name === machineLogName)
+    : [];
+}
+
+/** Whether machines wait for this log, because it is being created or is receiving their state. */
+function isAwaited({ name, state }: LogInfo): boolean {
+  return state === 'creating' && isMachineLog(name);
+}
+
 /** What keeps logs from serving, or reduces their redundancy. */
-export function availabilityProblems({ logs, unregistered, failure }: LogsCheck): Finding[] {
+export function availabilityProblems(
+  status: ClusterStatus,
+  { logs, unregistered, failure }: LogsCheck,
+): Finding[] {
   return [
     ...findingsOfKind(
       'checkFailed',
       failure === undefined ? [] : [`only the default log was checked: ${failure}`],
     ),
-    ...logs.flatMap(({ log }) => (isAwaited(log) ? awaitedProblems(log) : logProblems(log))),
+    ...logs.flatMap(({ log }) =>
+      isAwaited(log) ? awaitedProblems(log) : logProblems(log, status),
+    ),
     ...unregistered.map(({ name, key, node }): Finding => ({
       kind: 'unregistered',
       text: `log ${name} on ${node}: replica ${key} is unregistered; see 'loglog logs adopt --help'`,
@@ -57,14 +77,17 @@ export function availabilityProblems({ logs, unregistered, failure }: LogsCheck)
   ];
 }
 
-function logProblems(log: LogInfo): Finding[] {
+function logProblems(log: LogInfo, status: ClusterStatus): Finding[] {
   const { name, state, leader, nodes } = log;
   // No operator has requested such a move, and until it ends the voters of the default log say nothing about this log.
   const isFollowing = name === machineLogName && state === 'moving';
   const following = `log ${name} is still following a change of the members; do not stop ${nodes.join(', ')} until it is ready`;
+  // Every member holds the reserved log, so one that is unreachable needs no second finding.
+  const silent = name === machineLogName ? status.nodes.filter(({ reachable }) => !reachable) : [];
+  const replicas = log.replicas.filter(({ node }) => !silent.some(({ id }) => id === node));
   return [
     ...findingsOfKind('noLeader', leader === undefined ? [`log ${name} has no leader`] : []),
-    ...replicaFindings(log),
+    ...replicaFindings({ ...log, replicas }),
     ...findingsOfKind('machinesMoving', isFollowing ? [following] : []),
   ];
 }

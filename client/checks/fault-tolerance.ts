@@ -3,6 +3,7 @@ import type { ClusterStatus } from '../calls.js';
 import { machineLogName } from '../../proto/machine-log.js';
 import type { GrowthStatus, NodeStatus } from '../../proto/node-status.js';
 import type { LogsCheck } from './catalogue-checks.js';
+import { unadoptedMachineLogs } from './catalogue-checks.js';
 import type { Finding } from './finding-kinds.js';
 import { isCounted } from './machine-log-checks.js';
 
@@ -29,6 +30,8 @@ export function faultTolerance(status: ClusterStatus, check: LogsCheck): FaultTo
     hosts = spare;
     limit = `, limited by log ${log.name}${log.state === 'ready' ? '' : ` (${log.state})`}`;
   }
+  if (unadoptedMachineLogs(check).length > 0)
+    [hosts, limit] = [0, `, limited by log ${machineLogName} (unregistered)`];
   const total = new Set(
     [...status.nodes, ...(growthIn(status)?.nonVoters ?? [])].map(({ id }) => id),
   ).size;

@@ -30,7 +30,7 @@ export function findingsOf(status: ClusterStatus, check: LogsCheck, nowMs: numbe
     ...memberStateFindings(status, check),
     ...linkFindings(status),
     ...growthFindings(status, check),
-    ...availabilityProblems(check),
+    ...availabilityProblems(status, check),
     ...(check.shards ?? []),
     ...dataProblems(status, check),
     ...zoneProblems(status, check),

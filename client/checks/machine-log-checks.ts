@@ -2,11 +2,12 @@
 import { Scope } from '../../common/call-scope.js';
 import { asLogLogError } from '../../proto/errors.js';
 import type { LogInfo } from '../../proto/logs.js';
-import { isMachineLog, machineLogName } from '../../proto/machine-log.js';
+import { machineLogName } from '../../proto/machine-log.js';
 import { nodeState } from '../../proto/node-state.js';
 import type { ClusterStatus } from '../calls.js';
 import type { Client } from '../client.js';
-import type { CheckedLog, LogsCheck } from './catalogue-checks.js';
+import type { LogsCheck } from './catalogue-checks.js';
+import { machineLogIn } from './catalogue-checks.js';
 import type { Finding } from './finding-kinds.js';
 import { nodeFindings, stateFindings } from './node-checks.js';
 
@@ -18,15 +19,6 @@ const replicaKinds: ReadonlySet<Finding['kind']> = new Set([
   'notElectable',
   'repaired',
 ]);
-
-export function machineLogIn({ logs }: Pick<LogsCheck, 'logs'>): CheckedLog | undefined {
-  return logs.find(({ log }) => log.name === machineLogName);
-}
-
-/** Whether machines wait for this log, because it is being created or is receiving their state. */
-export function isAwaited({ name, state }: LogInfo): boolean {
-  return state === 'creating' && isMachineLog(name);
-}
 
 /**
  * Asks the replicas of the reserved log for their status; undefined for other logs. A replica that is known to be down is not

@@ -1,9 +1,9 @@
 /** Commands that were meant for a development cluster, run where an application keeps its data. */
 import { spawn } from 'node:child_process';
-import { mkdir, readdir, rename, rm } from 'node:fs/promises';
+import { mkdir, readdir, rename } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
-import { open } from '../../index.js';
+import { Machine, open } from '../../index.js';
 import { freeBasePort } from '../support/ports.js';
 import { loglogProgram } from '../support/program.js';
 import { temporaryDirectory } from '../support/temporary.js';
@@ -38,55 +38,64 @@ function follow(advice: RegExp, { stderr }: CommandResult): Promise<CommandResul
   return resultOf(spawn('sh', ['-c', advice.exec(stderr)?.[1] ?? 'false']));
 }
 
-t.test('tail decodes records for a person, and leaves them to a script', async (t) => {
+t.test('tail decodes a log of machines, and never a log of entries', async (t) => {
   const printed = async (args: string[], variables = {}): Promise<string> =>
     (await loglog(args, variables)).stdout.toString('latin1');
-  const decoded = await printed(['tail'], terminal);
-  t.match(decoded, '[streams: create chat contentType=application/json] [{"text":"hi"}]\n');
-  t.notMatch(decoded, 'LLm1');
-  t.match(await printed(['tail', '--records', 'raw'], terminal), /^LLm1/);
-  t.match(await printed(['tail']), 'LLm1\u0007streams');
-  t.notMatch(await printed(['tail', '--json'], terminal), 'operations');
-});
+  for (const variables of [terminal, {}]) {
+    const decoded = await printed(['tail', '--log', '_machines'], variables);
+    t.match(decoded, '[streams: create chat contentType=application/json] [{"text":"hi"}]\n');
+    t.notMatch(decoded, 'LLm1');
+  }
+  t.equal(await printed(['tail'], terminal), '');
 
-t.test('an append to a named log causes no warning', async (t) => {
-  await application.client.logs.create('notes');
-  t.match(await loglog(['append', '--log', 'notes', 'hello']), { status: 0, stderr: /^$/ });
-  t.match(await loglog(['reclaim']), { status: 0, stderr: /^$/ });
-});
-
-t.test('append warns, and the advice deletes the entry and nothing else', async (t) => {
-  const appended = await loglog(['append', 'hello']);
-  t.match(appended, {
-    status: 0,
-    stderr: /^warning: .*stops the reclaiming.*'loglog reclaim'.*\n$/,
+  const { client } = application;
+  for (const name of ['notes', 'counters']) await client.logs.create(name);
+  await using counter = await Machine.open(client.log('counters'), {
+    name: 'counter',
+    apply: () => 0,
   });
-  const offset = Number(appended.stdout);
+  await counter.submit('add');
+  t.match(await printed(['tail', '--log', 'counters'], terminal), '[counter: command] add\n');
+  t.match(await printed(['tail', '--log', 'counters']), /^LLm1/);
+  t.notMatch(await printed(['tail', '--log', 'counters', '--json'], terminal), 'operations');
 
-  const consumer = application.client.cursor('mine');
-  await consumer.save(0);
-  const { stderr } = await loglog(['reclaim']);
-  t.match(stderr, /cannot be deleted safely while cursor "mine" is before offset/);
-  t.notMatch(stderr, ' trim ');
-  await consumer.remove();
+  for await (const { data } of client.log('counters').read({ last: 1 }))
+    for (const log of [client, client.log('notes')]) await log.append(data);
+  t.match(await printed(['tail'], terminal), /^LL[ma]1/);
+  t.match(await printed(['tail', '--log', 'notes'], terminal), /^LL[ma]1/);
+});
 
-  const advised = await loglog(['reclaim']);
-  t.same([advised.status, String(advised.stdout)], [0, 'reclaiming is on\n']);
-  t.match(advised.stderr, `your own entry at offset ${offset} stops reclaiming`);
-  t.equal(String((await follow(/entries with: (.*)/, advised)).stdout), 'hello\n', 'it is kept');
-  t.match(await follow(/, run: (.*)/, advised), { status: 0 });
-
-  await application.close();
-  // Without their stores, the machines have only what the trim has left in the log.
-  for (const store of ['streams', 'jobs']) await rm(join(directory, store), { recursive: true });
-  warnings.length = 0;
-  application = await open({ directory, handleSignals: false, logger });
-  t.equal(String((await follow(/entries with: (.*)/, advised)).stdout), '');
+t.test('an append beside streams and keys causes no warning', async (t) => {
+  t.match(await loglog(['append', 'hello']), { status: 0, stderr: /^$/ });
   t.match(await loglog(['reclaim']), { status: 0, stderr: /^$/ });
-  t.equal((await application.keys.get('session/1'))?.value, 'ada');
-  for await (const { messages } of application.streams.read('chat'))
-    t.same(messages, [{ text: 'hi' }]);
   t.same(warnings, []);
+});
+
+t.test('the commands reach the reserved log', async (t) => {
+  const json = async <Result>(...args: string[]): Promise<Result> =>
+    JSON.parse(String((await loglog([...args, '--json'])).stdout)) as Result;
+  const selected = ['--log', '_machines'];
+  await application.client.cursor('mailer').save(0);
+  t.match(await json('cursors'), {
+    cursors: [
+      { name: 'machine/loglog/jobs', log: '_machines' },
+      { name: 'machine/streams', log: '_machines' },
+      { name: 'mailer', log: undefined },
+    ],
+  });
+  const { lineage } = await application.client.log('_machines').end();
+  t.has(await json('end', ...selected), { lineage });
+  t.match(await json('status'), { space: { reclaims: true }, machines: { state: 'ready' } });
+  t.match(await json('status', ...selected), {
+    space: { reclaims: true },
+    problems: { length: 0 },
+  });
+  t.match(String((await loglog(['cat', ...selected])).stdout), 'LLm1');
+  t.match(await loglog(['trim', '0', ...selected]), { status: 0 });
+  t.match((await loglog(['trim', 'end', ...selected])).stderr, /CONDITION_FAILED.*machine\//);
+  t.match((await loglog(['append', 'hello', ...selected])).stderr, 'INVALID_ARGUMENT');
+  for (const change of [['retain'], ['delete', '--yes']])
+    t.match((await loglog(['logs', ...change, '_machines'])).stderr, 'is part of the cluster');
 });
 
 t.test('dev creates nothing inside a data directory, and its advice works', async (t) => {

@@ -126,7 +126,7 @@ t.test('an interrupted bench removes its cluster', { skip: atQuickSize }, async 
   t.same(benchDirectories(), []);
 });
 
-t.test('bench leaves no entry beside the keys of an application', async (t) => {
+t.test('bench appends to the default log beside the keys of an application', async (t) => {
   const directory = await temporaryDirectory(t);
   await using application = await open({ directory, handleSignals: false });
   await application.keys.set('a', 1);
@@ -146,9 +146,6 @@ t.test('bench leaves no entry beside the keys of an application', async (t) => {
     ]);
     t.equal(status, 0, stderr);
   }
-  t.equal(
-    (await new Shell().run(['tail', '--records', 'hide', '--data', directory])).stdout.length,
-    0,
-  );
+  t.ok((await application.client.end()).dataEnd > 0);
   t.same((await application.client.logs.list()).logs, []);
 });

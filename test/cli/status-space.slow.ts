@@ -91,7 +91,7 @@ for (const shards of [0, 3]) {
       for (let more = 0; more < 2; more++) t.equal(await add(), 'ok', 'appends still succeed');
       await cluster.sleep(45_000);
       const low = await status();
-      t.match(low.text, /^space: .* live, .* reclaimable, .* spare$/m);
+      t.match(low.text, /^space of streams, keys and jobs: .* live, .* reclaimable, .* spare$/m);
       t.match(low.text, /^note: .*spare disk space is low/m);
       t.same([low.isClean, low.problems], [true, []]);
       const spaces = [low.space, ...low.logs.map(({ space }) => space)];
@@ -118,16 +118,19 @@ t.test(
   'a hold is a notice at first, and a problem once it is significant',
   onSite({ segmentBytesMax: mebibyte }, Infinity, async (t, site) => {
     const { client, cluster, status } = site;
-    await client.cursor('abandoned').save(0);
+    await client.log('_machines').cursor('abandoned').save(0);
     await churn(site, 8);
     const small = await status();
-    t.match(small.text, /^note: cursor "abandoned" at offset 0 holds the log/m);
+    t.match(small.text, /^note: log _machines: cursor "abandoned" at offset 0 holds the log/m);
     t.same([small.isClean, small.problems], [true, []]);
     await churn(site, 60);
     const large = await status();
     t.equal(large.isClean, false);
-    t.match(large.problems.join(), /^disk space is not being reclaimed: cursor "abandoned"/);
-    await client.cursor('abandoned').remove();
+    t.match(
+      large.problems.join(),
+      /^log _machines: disk space is not being reclaimed: cursor "abandoned"/,
+    );
+    await client.log('_machines').cursor('abandoned').remove();
     await cluster.sleep(70_000);
     t.hasStrict(await status(), { isClean: true, space: { heldBy: null } });
   }),
@@ -139,22 +142,22 @@ t.test(
     await churn(site, 66);
     const { isClean, problems, text, space } = await site.status();
     t.same([isClean, problems, site.warnings], [true, [], []]);
-    t.match(text, /^note: the cluster keeps its whole history/m);
+    t.match(text, /^note: log _machines: the cluster keeps its whole history/m);
     t.ok((space?.reclaimableBytes ?? 0) >= 64 * mebibyte);
   }),
 );
 
-for (const retainBytes of [undefined, 2 ** 30]) {
-  t.test(
-    `an application's entry is reported as a hold only without retention: ${retainBytes}`,
-    onSite({ ...(retainBytes && { retainBytes }) }, Infinity, async (t, site) => {
-      await site.client.append('own');
-      await churn(site, 2);
-      const { text } = await site.status();
-      t.equal(text.includes("the application's own entry"), retainBytes === undefined);
-    }),
-  );
-}
+t.test(
+  'neither an entry nor a consumer of the default log holds the streams',
+  onSite({ segmentBytesMax: mebibyte }, Infinity, async (t, site) => {
+    await site.client.append('own');
+    await site.client.cursor('abandoned').save(0);
+    await churn(site, 8);
+    const { space, text } = await site.status();
+    t.notMatch(text, 'note:');
+    t.ok((space?.logBytes ?? Infinity) < 4 * mebibyte, `${space?.logBytes} bytes remain`);
+  }),
+);
 
 t.test('spare space does not depend on how many logs each node has', async (t) => {
   const cluster = await SimulatedCluster.start({ diskRoomBytes: 2 ** 30 });
@@ -167,7 +170,7 @@ t.test('spare space does not depend on how many logs each node has', async (t) =
     await using streams = await Streams.open(cluster.client('gateway'));
     await streams.create('first');
     t.equal(await codeOf(streams.append('first', Buffer.alloc(1000))), 'ok');
-    const { spareBytes = 0 } = spaceIn(await client.status()) ?? {};
+    const { spareBytes = 0 } = spaceIn(await client.log('_machines').status()) ?? {};
     t.ok(spareBytes > 900 * mebibyte, `${spareBytes} are spare`);
   };
   await cluster.clock.run(run());

@@ -44,10 +44,10 @@ t.test('delete asks for confirmation, and reports a missing stream', async (t) =
   });
 });
 
-t.test('tail and cat decode or hide records', async (t) => {
+t.test('tail decodes the reserved log, and the default log has only entries', async (t) => {
   await shell.append(['one', 'two', 'three'], '');
   await shell.lines('streams', 'append', 'orders', '{"item":"tea"}');
-  const decoded = await shell.lines('tail', '--records', 'decode');
+  const decoded = await shell.lines('tail', '--log', '_machines');
   t.same(decoded.slice(0, 5), [
     '[streams: upgrade version=2]',
     '[streams: upgrade version=3]',
@@ -55,25 +55,25 @@ t.test('tail and cat decode or hide records', async (t) => {
     '[streams: upgrade version=5]',
     '[streams: create orders contentType=application/json]',
   ]);
-  t.ok(decoded.includes('three'));
+  t.notOk(decoded.includes('three'));
   t.match(decoded.at(-1), /^\[streams: append orders.*] \[{"item":"tea"}]$/);
-  t.same(await shell.lines('cat', '--records', 'decode', '--frame', 'line'), decoded);
-  t.has((await shell.json('tail', '--records', 'decode', '-n', '1')).operations, [
+  t.has((await shell.json('tail', '--log', '_machines', '-n', '1')).operations, [
     { machine: 'streams', op: 'append', path: 'orders', data: btoa('[{"item":"tea"}]') },
   ]);
-  t.same(await shell.lines('tail', '--records', 'hide', '-n', '2'), ['two', 'three']);
-  t.same(await shell.lines('tail', '--records', 'hide', '--limit', '1'), ['one']);
-  t.equal(String(await shell.output(['cat', '--records', 'hide'])), 'onetwothree');
-  t.match(String(await shell.output(['tail'])), /^LLm1/, 'records are raw by default');
+  t.same(await shell.lines('tail', '-n', '2'), ['two', 'three']);
+  t.same(await shell.lines('tail', '--limit', '1'), ['one']);
+  t.equal(String(await shell.output(['cat'])), 'onetwothree');
 });
 
-t.test('an export omits records, unless the user asks for them', async (t) => {
-  const exported = (...args: string[]) => shell.run(['cat', '--frame', 'u32', ...args]);
-  const { status, stdout, stderr } = await exported();
-  t.strictSame([status, stderr], [0, '']);
-  t.strictSame(stdout, (await exported('--records', 'hide')).stdout);
-  t.notMatch(String(stdout), 'LLm1');
-  t.match(String((await exported('--records', 'raw')).stdout), 'LLm1');
+t.test('--records fails with the upgrade step', async (t) => {
+  for (const args of [
+    ['tail', '--records', 'hide'],
+    ['cat', '--frame', 'u32', '--records=raw'],
+  ])
+    t.match(await shell.run(args), {
+      status: 2,
+      stderr: /'--records' was removed .* delete the flag/,
+    });
 });
 
 t.test('the commands reach sharded streams through the nodes that serve them', async (t) => {

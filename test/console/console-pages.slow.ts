@@ -121,7 +121,7 @@ t.test('the console of a development cluster', { skip }, async (t) => {
     await streams.create('first');
     await streams.delete('first');
     await page.goto(`${url}#/logs`);
-    const row = page.getByLabel('Disk space').getByRole('row', { name: /^Default log/ });
+    const row = page.getByLabel('Disk space').getByRole('row', { name: /^Streams, keys and jobs/ });
     await row.waitFor();
     t.match((await row.getByRole('cell').allTextContents()).join('|'), /^(\d[^|]*\|){3}\D+$/);
   });

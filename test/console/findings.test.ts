@@ -1,10 +1,13 @@
 /** `loglog status` and the console report the same problems and notices. */
 import t from 'tap';
+import { checkLogs } from '../../cli/commands/status/cluster-check.js';
+import { healthFailure } from '../../cli/commands/status/health-report.js';
 import { problemIn, statusJson, statusLines } from '../../cli/commands/status/status-report.js';
 import { checkCluster } from '../../cli/commands/status/status.js';
 import { assets } from '../../console/backend/assets.js';
 import type { CheckedLog, LogsCheck } from '../../client/checks/catalogue-checks.js';
-import { noLogs } from '../../client/checks/catalogue-checks.js';
+import { machineLogIn, noLogs } from '../../client/checks/catalogue-checks.js';
+import { faultTolerance } from '../../client/checks/fault-tolerance.js';
 import type { Finding } from '../../client/checks/finding-kinds.js';
 import { findingKinds } from '../../client/checks/finding-kinds.js';
 import { findingsOf } from '../../client/checks/findings.js';
@@ -146,4 +149,47 @@ t.test('each kind has a runbook, problems come first, and long lists are cut', a
     t.ok(assets.get(`runbooks/${page}.html`)?.text.includes(` id="${anchor}">`), runbook);
     t.same([texts.length, count], [5, 7]);
   }
+});
+
+t.test('no fault of the reserved log passes for health', async (t) => {
+  const { cluster, admin } = await ShardedCluster.start(1);
+  await cluster.clock.run(cluster.sleep(5000));
+  const status = await cluster.clock.run(admin.status());
+  const healthy = await cluster.clock.run(checkLogs(admin, status, 3000));
+  const machines = machineLogIn(healthy)!;
+  const verdict = (check: Partial<LogsCheck>): unknown[] => {
+    const changed = { ...healthy, ...check };
+    return [
+      findingsOf(status, changed, 1000).map(({ kind }) => kind),
+      healthFailure(status, changed) === undefined,
+      faultTolerance(status, changed).hosts,
+    ];
+  };
+  const onLog = (info: object): unknown[] =>
+    verdict({ logs: [{ ...machines, log: { ...machines.log, ...info } }] });
+  const onFirst = <Item>(items: readonly Item[], change: object): Item[] =>
+    items.map((item, index) => (index === 0 ? { ...item, ...change } : item));
+  const onMember = (change: object): unknown[] =>
+    verdict({ logs: [{ ...machines, members: onFirst(machines.members ?? [], change) }] });
+  const onReplica = (change: object): unknown[] =>
+    onLog({ replicas: onFirst(machines.log.replicas, change) });
+  const { hosts } = faultTolerance(status, healthy);
+
+  t.ok(hosts > 0);
+  t.same(verdict({}), [[], true, hosts]);
+  t.same(onLog({ leader: undefined }), [['noLeader'], false, 0]);
+  t.same(onLog({ state: 'creating' }), [['machinesWaiting'], false, 0]);
+  t.same(onLog({ state: 'moving' }), [['machinesMoving'], false, 0]);
+  t.same(onReplica({ running: false }), [['replicaFailed'], false, hosts - 1]);
+  t.same(onMember({ stalled: 'full' }), [['readOnly'], false, hosts - 1]);
+  t.same(onMember({ fault: { kind: 'behind', reason: 'it lags' } }), [
+    ['impaired'],
+    false,
+    hosts - 1,
+  ]);
+  t.same(onMember({ repairs: { bytes: 1 } }), [['repaired'], true, hosts]);
+  t.same(onMember({ retentionProblem: 'n2' }), [['retentionDiffers'], true, hosts]);
+  t.same(verdict({ logs: [{ ...machines, problem: 'denied' }] }), [['archiveFails'], true, hosts]);
+  const unregistered = [{ name: '_machines', key: 'restored', node: 'n1' }];
+  t.same(verdict({ logs: [], unregistered }), [['unregistered'], false, 0]);
 });

@@ -98,7 +98,11 @@ t.test('a value is sent only when it is opened, also from the log', async (t) =>
   const { site, keys, browser } = await start();
   await site.run(keys.set('session', 'needle-secret'));
   await site.run(keys.set('large', Buffer.alloc(sliceBytesMax + 3)));
-  const log = new LogBrowser(site.admin, new AbortController().signal);
+  const log = new LogBrowser(
+    site.admin.log('_machines'),
+    new AbortController().signal,
+    '_machines',
+  );
   const { value: range } = await site.run(log.ranges({ from: 0 }).next());
   const { value: found } = await site.run(log.search('needle', 0).next());
   const listed = [

@@ -76,7 +76,7 @@ t.test(
     const named = last(await printed(ofCluster, /add (--cluster \S+)/));
     await named.exited;
     t.equal(named.output, 'later\n');
-    const ofApplication = last(`--log orders ${await printed(ofCluster, /add (--data [^\s;]+)/)}`);
+    const ofApplication = last(await printed(ofCluster, /add (--data [^\s;]+)/));
     await ofApplication.exited;
     t.match(ofApplication.output, /^\{"item":"tea"\}$/m, 'the advice works');
   },

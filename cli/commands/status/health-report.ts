@@ -1,12 +1,14 @@
 /** The verdict of `loglog health`. With three or more voters, success means that any one of them may be stopped. */
 import type { LogsCheck } from '../../../client/checks/catalogue-checks.js';
-import { availabilityProblems } from '../../../client/checks/catalogue-checks.js';
+import {
+  availabilityProblems,
+  unadoptedMachineLogs,
+} from '../../../client/checks/catalogue-checks.js';
 import { linkFindings } from '../../../client/checks/fault-tolerance.js';
 import { textsOf } from '../../../client/checks/finding-kinds.js';
-import { machineLogIn, memberStateFindings } from '../../../client/checks/machine-log-checks.js';
+import { memberStateFindings } from '../../../client/checks/machine-log-checks.js';
 import { stateFindings } from '../../../client/checks/node-checks.js';
 import type { ClusterStatus } from '../../../index.js';
-import { machineLogName } from '../../../proto/machine-log.js';
 import { nodeState } from '../../../proto/node-state.js';
 
 type MemberStatus = ClusterStatus['nodes'][number];
@@ -35,13 +37,11 @@ export function healthFailure(status: ClusterStatus, logs: LogsCheck): string | 
   return readinessFailure(status) ?? logFailure(status, logs) ?? quorumFailure(status, logs);
 }
 
-function logFailure({ leader }: ClusterStatus, logs: LogsCheck): string | undefined {
-  // An unregistered replica serves no clients, and may be a leftover. But machines wait for the only copy of their log.
-  const unregistered = logs.unregistered.filter(
-    ({ name }) => name === machineLogName && machineLogIn(logs) === undefined,
-  );
-  const faults = textsOf(availabilityProblems({ ...logs, unregistered }));
-  if (leader === null) faults.unshift('the cluster has no leader');
+function logFailure(status: ClusterStatus, logs: LogsCheck): string | undefined {
+  // Any other unregistered replica serves no clients, and may be a leftover.
+  const unregistered = unadoptedMachineLogs(logs);
+  const faults = textsOf(availabilityProblems(status, { ...logs, unregistered }));
+  if (status.leader === null) faults.unshift('the cluster has no leader');
   return faults.length === 0 ? undefined : `not ready: ${faults.join('; ')}`;
 }
 

@@ -1,7 +1,7 @@
 /** Where the bytes of each log are, for `loglog status`. */
 import type { LogsCheck } from '../../../client/checks/catalogue-checks.js';
+import { machineLogIn } from '../../../client/checks/catalogue-checks.js';
 import { spaceIn } from '../../../client/checks/log-checks.js';
-import { machineLogIn } from '../../../client/checks/machine-log-checks.js';
 import { formatSize } from '../../../common/wording.js';
 import type { ClusterStatus } from '../../../index.js';
 import type { SpaceStatus } from '../../../proto/space.js';

@@ -214,7 +214,7 @@ const remedies: Readonly<Record<string, Remedy>> = {
   async LogLogSpaceHeld(t, metric) {
     const { site, streams } = await startWithStreams(t, { 'segment-bytes': '1MiB' });
     await using client = await connect(site.node('n1').address);
-    await client.cursor('abandoned').save(0);
+    await client.log('_machines').cursor('abandoned').save(0);
     for (let round = 0; round < 8; round++) {
       await streams.create('scratch');
       await streams.append('scratch', Buffer.alloc(2 ** 20));
@@ -223,7 +223,7 @@ const remedies: Readonly<Record<string, Remedy>> = {
     await untilMetric(site, ['n1'], 'loglog_space_is_held', (value) => value === 1);
     await untilMetric(site, ['n1'], metric, (bytes) => bytes > 7 * 2 ** 20);
     t.match(await site.run('loglog status'), /cursor "abandoned" .* client.cursor\(name\).remove/);
-    await client.cursor('abandoned').remove();
+    await client.log('_machines').cursor('abandoned').remove();
     await untilMetric(site, ['n1'], 'loglog_space_is_held', (value) => value === 0);
     await untilMetric(site, ['n1'], metric, (bytes) => bytes < 3 * 2 ** 20);
   },
@@ -338,6 +338,20 @@ const remedies: Readonly<Record<string, Remedy>> = {
     await site.start('n1');
     await untilMetric(site, ['n1'], metric, (value) => value === 1);
     t.equal(await site.run('loglog cat --log audit --node n1 --timeout 1m'), 'first');
+  },
+
+  async LogLogMachineLogNotReady(t, metric) {
+    const { site } = await startWithStreams(t);
+    await untilMetric(site, ['n1'], metric, (value) => value === 1);
+    await site.run(`loglog members add n2=${site.node('n2').peerAddress}`);
+    await untilMetric(site, ['n1'], metric, (value) => value === 0);
+    t.match(await site.attempt('loglog status'), {
+      status: 3,
+      stdout: 'log _machines is still following',
+    });
+    await site.join('n1', 'n2');
+    await untilMetric(site, ['n1'], metric, (value) => value === 1);
+    await site.retry('loglog status');
   },
 
   async LogLogFollowerBehind(t, metric) {
@@ -511,10 +525,11 @@ const remedies: Readonly<Record<string, Remedy>> = {
   },
 };
 
-/** One each for the disk, reclaiming, consumer groups, jobs and the archive. */
+/** One each for the disk, reclaiming, the reserved log, consumer groups, jobs and the archive. */
 const quickAlerts = new Set([
   'LogLogSpareSpaceLow',
   'LogLogSpaceHeld',
+  'LogLogMachineLogNotReady',
   'LogLogGroupParked',
   'LogLogJobKeysHigh',
   'LogLogArchiveFailing',

@@ -62,7 +62,7 @@ t.test('bootstrap with TLS, change the members, and use named logs', async (t) =
   t.match(await follow('backup-and-recovery.md: Back up'), 'backup-orders/logs/orders');
   await shell.run('loglog append exported');
   await shell.run(codeIn('backup-and-recovery.md: Export and import', 1)[0]);
-  t.equal(await shell.run('loglog cat --records hide --frame line'), 'exported\nexported\n');
+  t.equal(await shell.run('loglog cat --frame line'), 'exported\nexported\n');
 });
 
 t.test('a restore drill, and the move of an archive', async (t) => {
