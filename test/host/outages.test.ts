@@ -104,7 +104,7 @@ t.test('errors name what the caller has used', async (t) => {
   for (const [, call] of calls) await jobs.run<unknown>(call());
   for (const id of jobs.ids) jobs.crash(id);
   for (const [feature, call] of calls) {
-    const message = new RegExp(`^${feature} are unavailable: no replica of the default log`);
+    const message = new RegExp(`^${feature} are unavailable: no replica of _machines`);
     await t.rejects(jobs.run<unknown>(call()), { code: 'UNAVAILABLE', message });
   }
   await jobs.run(process.jobs.close(0));

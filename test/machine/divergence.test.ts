@@ -5,6 +5,7 @@ import { Machine } from '../../index.js';
 import { backUp, recover, restore, startAlone } from '../../testing/disaster-recovery.js';
 import { add, counters } from './machine-fixture.js';
 import { trimPastCursors } from '../support/trim-past-cursors.js';
+import { appendRecord, machineLog } from '../support/machine-log.js';
 
 for (const how of ['restore', 'recover']) {
   t.test(`stores drop the commands that ${how} has lost`, async (t) => {
@@ -148,15 +149,15 @@ for (const hasLost of [false, true]) {
       const { cluster, clock, run, open } = await counters();
       const [machine, client] = [await open('one', { snapshotBytes: Infinity }), cluster.client()];
       for (let i = 0; i < 5; i += 1) await run(machine.submit('1'.padEnd(40_000)));
-      await run(trimPastCursors(client));
+      await run(trimPastCursors(machineLog(client)));
       await clock.pass(500);
       if (hasLost) cluster.node('n1').crash();
-      if (hasLost) await run(client.append('lost').then(() => machine.barrier()));
+      if (hasLost) await run(appendRecord(client, 'lost').then(() => machine.barrier()));
       await run(machine.close());
       await recover(cluster, cluster.node('n1'));
       await startAlone(cluster, cluster.node('n1'));
-      await run(client.append('.'.repeat(2000)));
-      const { lineage } = await run(client.end());
+      await run(appendRecord(client, '.'.repeat(2000)));
+      const { lineage } = await run(machineLog(client).end());
       if (hasLost) {
         const message = `acceptLineage: ${lineage}`;
         await t.rejects(open('one'), { code: 'OFFSET_TRIMMED', message });
@@ -173,7 +174,7 @@ t.test('an unused machine appends nothing, and closing its client is not a failu
   const machine = await run(Machine.open(client, { name: 'unused', apply: add }));
   machine.on('stopped', (reason) => t.fail(reason.message));
   await clock.pass(5000);
-  t.equal((await run(client.end())).dataEnd, 0);
+  t.equal((await run(machineLog(client).end())).dataEnd, 0);
   await run(client.close());
   await clock.pass(1000);
 });

@@ -4,6 +4,7 @@ import { internal } from '../../client/internal.js';
 import type { BuiltInCommand } from '../../machine/machine-options.js';
 import { Machine } from '../../machine/machine.js';
 import { SimulatedCluster } from '../../testing/simulated-cluster.js';
+import { machineLog } from '../support/machine-log.js';
 
 t.test('only a built-in machine receives the term of a command', async (t) => {
   const cluster = await SimulatedCluster.start({ seed: 1, size: 1 });
@@ -16,5 +17,5 @@ t.test('only a built-in machine receives the term of a command', async (t) => {
 
   const terms = { name: 'built-in', apply: ({ term }: BuiltInCommand) => term };
   const builtIn = await run(Machine[internal](client, terms, { builtIn: {} }));
-  t.equal(await run(builtIn.submit('a')), (await run(client.status())).term);
+  t.equal(await run(builtIn.submit('a')), (await run(machineLog(client).status())).term);
 });

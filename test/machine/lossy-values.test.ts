@@ -3,6 +3,7 @@ import t from 'tap';
 import type { Command } from '../../index.js';
 import { CommandCodec, sessionBytes } from '../../machine/command.js';
 import { counters } from './machine-fixture.js';
+import { appendRecord } from '../support/machine-log.js';
 
 function storeSet({ store }: Pick<Command, 'store'>): number {
   store.set('user', { roles: new Set(['admin']) });
@@ -28,7 +29,7 @@ for (const [kind, text] of [
     const sent = { kind, session: Buffer.alloc(sessionBytes), number: 1, data: Buffer.from(text) };
     const entry = new CommandCodec('counter').encode(sent);
     t.equal(entry['LLm1.counter'.length], kind === 'command' ? 0 : 5);
-    await run(cluster.client().append(entry));
+    await run(appendRecord(cluster.client(), entry));
     const machine = await open('a', { apply: storeSet, migrate: storeSet, version: 2 });
     t.strictSame(machine.store.get('user'), { roles: {} });
   });

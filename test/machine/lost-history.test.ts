@@ -2,6 +2,7 @@
 import t from 'tap';
 import { tombstoneOf } from '../../proto/protective-cursors.js';
 import { counters } from './machine-fixture.js';
+import { appendRecord, machineLog } from '../support/machine-log.js';
 
 const lost = { code: 'OFFSET_TRIMMED', message: /cursor "machine\/counter" was removed/ };
 
@@ -12,8 +13,10 @@ async function started() {
   const first = await open('first');
   await run(first.submit('5'));
   const trimAll = async () => {
-    for (let i = 0; i < 5; i += 1) await run(client.append(Buffer.alloc(40_000)));
-    const { firstOffset } = await run(client.trim((await run(client.end())).end));
+    for (let i = 0; i < 5; i += 1) await run(appendRecord(client, Buffer.alloc(40_000)));
+    const { firstOffset } = await run(
+      machineLog(client).trim((await run(machineLog(client).end())).end),
+    );
     await site.clock.pass(100);
     return firstOffset;
   };
@@ -25,7 +28,7 @@ t.test('a machine whose history is gone fails to open, but a new one opens', asy
   const { run, open, client, first, trimAll, remove } = await started();
   await run(first.close());
   await remove();
-  t.strictSame(await run(client.cursors()), []);
+  t.strictSame(await run(machineLog(client).cursors()), []);
   const firstOffset = await trimAll();
   await t.rejects(open('second'), lost);
   await t.rejects(open('second'), lost, 'the failure leaves no cursor behind');

@@ -119,7 +119,7 @@ t.test('state in a directory is there after a restart, without the log before it
   await t.rejects(other, { code: 'WRONG_CLUSTER' });
 });
 
-t.test('machines with different names, and plain entries, share a log', async (t) => {
+t.test('machines with different names share a log, and entries do not affect them', async (t) => {
   const { node } = await oneNode(t);
   const one = await Machine.open(node, counter);
   const two = await Machine.open(node, { ...counter, name: 'counter2' });

@@ -7,6 +7,7 @@ import { ProcessClock } from '../../testing/process-clock.js';
 import { JobProcess } from '../records/job-cluster.js';
 import { churn, KiB, MiB, SmallCluster } from '../simulation/space/small-cluster.js';
 import { add } from './machine-fixture.js';
+import { appendRecord, machineArchive, machineStatus } from '../support/machine-log.js';
 
 const archive = 's3://bucket/new';
 
@@ -17,15 +18,16 @@ async function withArchiveDown(
   const small = await SmallCluster.start({ node: { archive, ...node } });
   await small.run(fill(small));
   await small.cluster.clock.pass(120_000);
-  const { firstOffset, archive: status } = await small.run(small.cluster.node('n1').status());
+  const { firstOffset, archive: status } = await small.run(machineStatus(small.cluster.node('n1')));
   t.ok(firstOffset === 0 && (status?.localOffset ?? 0) > MiB, 'the history is only in the archive');
-  small.cluster.objectStore(archive).get = () => Promise.reject(new Error('the archive was read'));
+  small.cluster.objectStore(machineArchive(archive)).get = () =>
+    Promise.reject(new Error('the archive was read'));
   return small;
 }
 
 t.test('the first jobs need no archive, whatever it holds, on any number of nodes', async (t) => {
   const small = await withArchiveDown({ retainBytes: 128 * KiB }, async ({ admin }) => {
-    for (let i = 0; i < 40; i += 1) await admin.append(Buffer.alloc(40 * KiB));
+    for (let i = 0; i < 40; i += 1) await appendRecord(admin, Buffer.alloc(40 * KiB));
   });
   const { cluster } = small;
   const warnings: object[] = [];

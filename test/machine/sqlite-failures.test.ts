@@ -11,6 +11,7 @@ import { backUp, restore, startAlone } from '../../testing/disaster-recovery.js'
 import { SimulatedCluster } from '../../testing/simulated-cluster.js';
 import { temporaryDirectory } from '../support/temporary.js';
 import { simulatedSqlite } from './machine-fixture.js';
+import { appendRecord } from '../support/machine-log.js';
 
 const skip = await findLibrary().then(
   () => false,
@@ -133,7 +134,7 @@ t.test('the database is rebuilt after a restore', { skip }, async (t) => {
   await clock.pass(1000); // without its acknowledgement, the client would send the command again
   await restore(cluster, node, backup);
   await startAlone(cluster, node);
-  await clock.run(cluster.client().append(Buffer.alloc(10_000)));
+  await clock.run(appendRecord(cluster.client(), Buffer.alloc(10_000)));
   const after = await open();
   t.same(column(after), [1]);
   await clock.run(after.close());

@@ -11,6 +11,7 @@ import { lockStore } from '../../machine/sqlite/sqlite-lock.js';
 import { SimulatedCluster } from '../../testing/simulated-cluster.js';
 import { temporaryDirectory } from '../support/temporary.js';
 import { simulatedSqlite } from './machine-fixture.js';
+import { machineStatus } from '../support/machine-log.js';
 
 const skip = await findLibrary().then(
   () => false,
@@ -57,7 +58,7 @@ t.test(
     t.match(names(first), [{ name: 'Ada' }, { name: 'Grace' }]);
     for (let i = 0; i < 2000; i += 1) await clock.run(first.submit(`person ${i}`));
     await clock.pass(20_000);
-    t.ok((await (await cluster.leader()).status()).firstOffset > 0);
+    t.ok((await machineStatus(await cluster.leader())).firstOffset > 0);
     const second = await open('second');
     t.same(names(second), names(first));
     await clock.run(second.submit('Bob'));

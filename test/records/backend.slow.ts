@@ -15,6 +15,7 @@ import { until } from '../support/embedded-cluster.js';
 import { freeBasePort } from '../support/ports.js';
 import { temporaryDirectory } from '../support/temporary.js';
 import { application, bulkOf } from './application.js';
+import { machineLog } from '../support/machine-log.js';
 
 t.test('an application without jobs has neither their machine nor their store', async (t) => {
   const directory = await temporaryDirectory(t);
@@ -216,10 +217,10 @@ t.test('on one instance', async (t) => {
       app.events({ blockingTimeout: 10 }).waitUntilReady(),
       once(worker, 'drained'),
     ]);
-    const { end } = await app.loglog.client.end();
+    const { end } = await machineLog(app.loglog.client).end();
     await sleep(300);
     const calls = [];
-    for await (const { data } of app.loglog.client.read({ from: end }))
+    for await (const { data } of machineLog(app.loglog.client).read({ from: end }))
       if (data.includes('"calls"')) calls.push(data.toString());
     t.same(calls, []);
     const isListed = async (): Promise<boolean> =>

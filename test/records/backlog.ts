@@ -5,6 +5,7 @@ import type { Client } from '../../index.js';
 import { until } from '../support/embedded-cluster.js';
 import type { Application } from './application.js';
 import { bulkOf } from './application.js';
+import { machineLog } from '../support/machine-log.js';
 
 /** Adds waiting, prioritized and delayed jobs. */
 export async function addBacklog(queue: Queue): Promise<void> {
@@ -29,12 +30,12 @@ export function nextFence({ loglog }: Application): Promise<number> {
 
 /** Adds and removes large jobs until no node has the present end of the log on its disk. */
 export async function churnUntilReclaimed(client: Client, scratch: Queue): Promise<void> {
-  const { end } = await client.end();
+  const { end } = await machineLog(client).end();
   await until(`the removal of offset ${end}`, async () => {
     await scratch.addBulk(bulkOf(2, 'x'.repeat(200_000)));
     await scratch.drain();
     await sleep(200);
-    const { nodes } = await client.status();
+    const { nodes } = await machineLog(client).status();
     return nodes.every(
       (node) => node.reachable && (node.archive?.localOffset ?? node.firstOffset) > end,
     );

@@ -8,6 +8,7 @@ import { SimulatedDirectory } from '../embed/directory/simulated-directory.js';
 import { firstSeed } from '../support/seeds.js';
 import { simulated } from './simulated.js';
 import { Watcher } from './watcher.js';
+import { machineLog } from '../support/machine-log.js';
 
 simulated('it yields the entries, and then changes, deletions and expiries', async (t, jobs) => {
   const { keys } = jobs.outside();
@@ -51,11 +52,11 @@ simulated('an idle watch writes nothing, and its feed ends with it', async (t, j
   await process.keys.set('a', 1);
   const watcher = new Watcher(process, '');
   await jobs.cluster.sleep(1000);
-  const { end } = await jobs.admin.end();
+  const { end } = await machineLog(jobs.admin).end();
   const open = async () => (await process.jobs.read(['keyChanges', { prefix: '' }])) as object;
   const before = await open();
   await jobs.cluster.sleep(100_000);
-  t.equal((await jobs.admin.end()).end, end);
+  t.equal((await machineLog(jobs.admin).end()).end, end);
   t.same(await open(), before, 'the feed of a waiting watcher stays');
   watcher.controller.abort();
   await watcher.ended;

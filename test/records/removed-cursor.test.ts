@@ -10,6 +10,7 @@ import { firstSeed } from '../support/seeds.js';
 import { JobProcess, queue } from './job-cluster.js';
 import { contentOf } from './store-invariants.js';
 import { trimPastCursors } from '../support/trim-past-cursors.js';
+import { appendRecord, machineLog } from '../support/machine-log.js';
 
 const lost = { code: 'UNAVAILABLE', message: /may be the last copy.*move jobs\/ out/ };
 
@@ -37,13 +38,13 @@ async function startWithJob() {
   await clock.run(first.process.add({}));
   await clock.pass(20_000);
   const cursor = client.cursor('machine/loglog/jobs');
-  const end = async (): Promise<number> => (await clock.run(client.end())).end;
+  const end = async (): Promise<number> => (await clock.run(machineLog(client).end())).end;
   const changes = {
     removed: () => clock.run(cursor.remove()),
     moved: async () => clock.run(cursor.save(await end())),
     async trimmed() {
-      for (let i = 0; i < 5; i += 1) await clock.run(client.append(Buffer.alloc(40_000)));
-      await clock.run(trimPastCursors(client));
+      for (let i = 0; i < 5; i += 1) await clock.run(appendRecord(client, Buffer.alloc(40_000)));
+      await clock.run(trimPastCursors(machineLog(client)));
       await clock.pass(100);
     },
   };

@@ -7,6 +7,7 @@ import { decodeEntry, isRecord, lineOf } from '../../streams/entry-decoder.js';
 import { encodeCommand } from '../../streams/state/stream-command.js';
 import { EmbeddedCluster } from '../support/embedded-cluster.js';
 import { fc, runs } from '../support/seeds.js';
+import { appendRecord, machineLog } from '../support/machine-log.js';
 
 const numRuns = runs(300, 20_000);
 const bytes = fc.uint8Array().map((array) => Buffer.from(array));
@@ -23,7 +24,7 @@ t.test('what streams and machines write is described', async (t) => {
   await using client = node.client();
   await using streams = await Streams.open(node, { directory: null });
   await using machine = await Machine.open(node, { name: 'my counter', apply: () => 0 });
-  await client.append('LLm1 is plain text');
+  await appendRecord(client, 'LLm1 is plain text');
   await streams.create('orders', { contentType: 'application/json', ttlSeconds: 60 });
   const producer = { id: 'shop', epoch: 0, sequence: 0 };
   const { nextOffset } = await streams.append('orders', [{ item: 'tea' }, 2], { producer });
@@ -35,7 +36,8 @@ t.test('what streams and machines write is described', async (t) => {
   await machine.submit('add\n\u001b[2J');
   await machine.snapshot();
   const lines: string[] = [];
-  for await (const { data } of client.read()) lines.push(...(linesOf(data) ?? [data.toString()]));
+  for await (const { data } of machineLog(client).read())
+    lines.push(...(linesOf(data) ?? [data.toString()]));
   t.same(
     lines.filter((line) => !line.includes('snapshot-piece')),
     [

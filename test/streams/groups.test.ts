@@ -5,6 +5,7 @@ import type { ConsumeOptions, Delivery, Streams } from '../../index.js';
 import { Machine } from '../../index.js';
 import { applyCommand } from '../../streams/state/apply.js';
 import { all, codeOf, json, messagesOf, simulated, text } from './simulated-streams.js';
+import { machineLog } from '../support/machine-log.js';
 
 const quiet = { onError() {} };
 
@@ -71,13 +72,13 @@ t.test(
     const { seen, handler } = recorder();
     for (const streams of gateways) await streams.consume('jobs', { prefix: 'jobs/' }, handler);
     await pause(1000);
-    const { end } = await admin.end();
+    const { end } = await machineLog(admin).end();
     for (let value = 1; value <= 20; value += 1) {
       await gateways[value % 3]?.append('jobs/1', [value]);
       await pause(500);
     }
     await pause(120_000);
-    const entries = await all(admin.read({ from: end }));
+    const entries = await all(machineLog(admin).read({ from: end }));
     t.equal(entries.filter(({ data }) => data.includes('"op":"work"')).length, 40);
     t.equal(seen['jobs/1']?.length, 21);
   }),

@@ -17,6 +17,7 @@ import { padded } from '../../streams/state/stream-record.js';
 import { MemoryStateDisk } from '../../testing/memory-state-disk.js';
 import { ProcessClock } from '../../testing/process-clock.js';
 import { SimulatedCluster } from '../../testing/simulated-cluster.js';
+import { machineArchive } from '../support/machine-log.js';
 
 const archive = 's3://bucket/streams';
 const segmentBytes = 64 * 1024;
@@ -67,7 +68,7 @@ export async function tieredCluster(seed: number, options: Partial<NodeOptions> 
   const run = <Value>(work: Promise<Value>) => cluster.clock.run(work);
   return {
     cluster,
-    bucket: cluster.objectStore(archive),
+    bucket: cluster.objectStore(machineArchive(archive)),
     admin: cluster.client('admin'),
     open,
     run,

@@ -17,6 +17,7 @@ import type { PackedChunk } from '../../streams/tiering/pack-writer.js';
 import { MemoryDisk } from '../../testing/memory-disk.js';
 import { SimulatedCluster } from '../../testing/simulated-cluster.js';
 import { extentsIn, pagesOf, tieredCluster } from './tiered-cluster.js';
+import { appendRecord, machineLog } from '../support/machine-log.js';
 
 const contentType = 'application/json';
 const create = (path: string) => ({ op: 'create', path, contentType, isClosed: false }) as const;
@@ -34,7 +35,7 @@ async function enabled(options = {}) {
   /** Moves the log on, past snapshots and evictions. */
   const age = async (rounds: number) => {
     for (let round = 0; round < rounds; round += 1) {
-      await run(admin.append(Buffer.alloc(70_000)));
+      await run(appendRecord(admin, Buffer.alloc(70_000)));
       await cluster.clock.pass(3000);
     }
   };
@@ -45,7 +46,7 @@ t.test('tiering requires an archive', async (t) => {
   const cluster = await SimulatedCluster.start();
   const client = cluster.client('admin');
   await t.rejects(cluster.clock.run(enableTiering(client)), { code: 'CONFIG_INVALID' });
-  t.same(await cluster.clock.run(client.cursors()), []);
+  t.equal((await cluster.clock.run(client.logs.list())).machines, undefined, 'no log is created');
 });
 
 t.test('existing data is packed, and forks and trims find their positions in it', async (t) => {
@@ -75,7 +76,10 @@ t.test('a small cold stream costs two GETs, and an outage is an error', async (t
   const before = bucket.calls.get;
   t.equal(await run(read(fresh, 's')), '10,20,30,');
   t.equal(bucket.calls.get - before, 2);
-  await t.rejects(run(admin.trim((await run(admin.end())).end)), /archive\/streams/);
+  await t.rejects(
+    run(machineLog(admin).trim((await run(machineLog(admin).end())).end)),
+    /archive\/streams/,
+  );
 
   await run(gateway.submit(create('later'), Buffer.from('1,')));
   await age(5);
@@ -107,7 +111,7 @@ t.test('deleted data leaves the bucket, while older live data stays readable', a
 t.test('a point in time whose packs were deleted is not restored silently', async (t) => {
   const { run, admin, cluster, bucket, age } = await enabled({ archiveRetainAgeMs: 30_000 });
   await age(6);
-  const { end } = await run(admin.end());
+  const { end } = await run(machineLog(admin).end());
   await age(1);
   // What a later trim of the first segment deletes.
   for (const name of bucket.objects.keys())
@@ -136,21 +140,25 @@ t.test('a slow stream keeps few extents, and an idle cluster stops writing', asy
   await cluster.clock.pass(25_000);
   t.ok(extentsIn(gateway).length <= 6);
   t.equal(await run(read(gateway, 's')), `10,20,30,${'1,'.repeat(64)}`);
-  const { end } = await run(admin.end());
+  const { end } = await run(machineLog(admin).end());
   await cluster.clock.pass(20_000);
-  t.equal((await run(admin.end())).end, end);
+  t.equal((await run(machineLog(admin).end())).end, end);
 });
 
 t.test('of gateways that start together, only one packs', async (t) => {
   const { gateway, open, run, admin, cluster } = await enabled();
   const gateways = [gateway, await open('b'), await open('c')];
   await cluster.clock.pass(3000);
-  const { end } = await run(admin.end());
+  const { end } = await run(machineLog(admin).end());
   await run(gateway.submit({ ...create('big'), isClosed: true }, Buffer.alloc(20_000, '1,')));
   await run(Promise.all(gateways.map((each) => each.barrier())));
   await run(Promise.all(gateways.map(({ parts }) => parts.packer.pack())));
   await cluster.clock.pass(3000);
-  t.equal(Math.round(((await run(admin.end())).end - end) / 20_000), 2, 'the command and one pack');
+  t.equal(
+    Math.round(((await run(machineLog(admin).end())).end - end) / 20_000),
+    2,
+    'the command and one pack',
+  );
 });
 
 t.test('appends wait while the backlog is too large', async (t) => {

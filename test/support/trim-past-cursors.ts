@@ -1,4 +1,4 @@
-/** Leaves a log as a manual trim of a release before 0.13.0 could: it begins after cursors that still need its entries. */
+/** Leaves the client's log as a manual trim of a release before 0.13.0 could: it begins after cursors that still need its entries. */
 import type { Client } from '../../client/client.js';
 import { LogState } from '../../server/log/log-state.js';
 

@@ -7,6 +7,7 @@ import { KeyValueStore } from '../../../machine/store/key-value-store.js';
 import { copyAll } from '../../../testing/disaster-recovery.js';
 import { MemoryStateDisk } from '../../../testing/memory-state-disk.js';
 import { add, counters } from '../../machine/machine-fixture.js';
+import { appendRecord, machineLog } from '../../support/machine-log.js';
 
 const ahead = { code: 'DATA_CORRUPT', message: /may be their last copy.*loglog salvage/ };
 
@@ -76,7 +77,7 @@ t.test('a replica and a reader that run through a revert notice it', async (t) =
   const revert = await copyAll(cluster);
   await run(running.submit('100'));
   const reading = (async () => {
-    for await (const _ of cluster.client('running').read({ follow: true }));
+    for await (const _ of machineLog(cluster.client('running')).read({ follow: true }));
   })().catch((error) => error);
   await clock.pass(100);
   for (const { address } of cluster.nodes) cluster.clients.cut('running', address);
@@ -174,7 +175,8 @@ for (const kinds of [['end'], ['begin', 'end']] as const) {
     const codec = new CommandCodec('counter');
     const append = (kind: 'begin' | 'end', text: string) =>
       run(
-        client.append(
+        appendRecord(
+          client,
           codec.encode({ kind, session: Buffer.alloc(8), number: 1, data: Buffer.from(text) }),
         ),
       );
@@ -202,11 +204,11 @@ t.test('an offset from before a revert moves no cursor', async (t) => {
   >;
   await run(machine.close());
   await revert();
-  await run(client.append('.'.repeat(2000)));
+  await run(appendRecord(client, '.'.repeat(2000)));
   const cursor = client.cursor('machine/counter');
   await t.rejects(run(cursor[internal](point.end, { point })), { code: 'HISTORY_CHANGED' });
-  const { lineage } = await run(client.end());
+  const { lineage } = await run(machineLog(client).end());
   const report = { machine: 'counter', stateBytes: 1, beginsSnapshot: false, lineage, point };
-  await run(client[internal].reportState({ ...report, snapshotOffset: point.end }, {}));
+  await run(machineLog(client)[internal].reportState({ ...report, snapshotOffset: point.end }, {}));
   t.equal(await run(cursor.position()), 0);
 });

@@ -1,6 +1,7 @@
 /** State that outlives the commands it was made of. In the simulator: retention removes them all the time. */
 import { once } from 'node:events';
 import t from 'tap';
+import { internal } from '../../../client/internal.js';
 import { Scope } from '../../../common/call-scope.js';
 import { CommandCodec, sessionBytes } from '../../../machine/command.js';
 import { KeyValueStore } from '../../../machine/store/key-value-store.js';
@@ -11,6 +12,7 @@ import { Snapshots } from '../../../machine/snapshots/snapshots.js';
 import type { LogLogError } from '../../../proto/errors.js';
 import { SimulatedCluster } from '../../../testing/simulated-cluster.js';
 import { trimPastCursors } from '../../support/trim-past-cursors.js';
+import { appendRecord, machineLog, machineStatus } from '../../support/machine-log.js';
 
 const segmentBytes = 64 * 1024;
 
@@ -51,7 +53,7 @@ t.test('a new machine has the state of commands that the log has lost', async (t
   const first = await open('first');
   await clock.run(submit(first, 3000));
   await clock.pass(10_000);
-  const { firstOffset, endOffset } = await (await cluster.leader()).status();
+  const { firstOffset, endOffset } = await machineStatus(await cluster.leader());
   t.ok(firstOffset > 500_000, `the log begins at ${firstOffset}`);
   t.ok(endOffset - firstOffset < 12 * segmentBytes, 'and is short');
   const second = await open('second');
@@ -71,7 +73,7 @@ t.test('a cursor that was saved late does not lose the state', async (t) => {
   await clock.run(submit(first, 3000));
   await clock.pass(10_000);
   const cursor = cluster.client().cursor('machine/texts');
-  const { firstOffset } = await (await cluster.leader()).status();
+  const { firstOffset } = await machineStatus(await cluster.leader());
   for (const late of [0, firstOffset]) {
     await clock.run(cursor.save(late));
     const second = await open(`after ${late}`);
@@ -89,7 +91,7 @@ t.test(
     const first = await open('first', { ...options, snapshotBytes: 2 ** 40 });
     await clock.run(submit(first, 500));
     const client = cluster.client();
-    await clock.run(trimPastCursors(client));
+    await clock.run(trimPastCursors(machineLog(client)));
     await clock.pass(1000); // until every node has removed it
     await t.rejects(open('second'), { code: 'OFFSET_TRIMMED' });
     await clock.pass(10_000);
@@ -106,12 +108,12 @@ t.test(
     const machine = await open('machine');
     await clock.run(submit(machine, 500));
     await clock.run(machine.snapshot());
-    const { lineage } = await clock.run(cluster.client().end());
+    const { lineage } = await clock.run(machineLog(cluster.client()).end());
     const counts = new Set<number | undefined>();
     for (let delayMs = 0; delayMs < 30; delayMs += 1) {
       const store = await KeyValueStore.open(null);
       const snapshots = new Snapshots({
-        client: cluster.client(),
+        client: await clock.run(cluster.client()[internal].machineClient()),
         logId: 'log',
         name: 'texts',
         codec: new CommandCodec('texts'),
@@ -168,7 +170,7 @@ t.test('a machine that misses how a command was skipped goes on with a copy', as
   await clock.run(first.skip(reason.end ?? -1));
   await clock.run(submit(first, 3000));
   await clock.pass(10_000);
-  t.ok((await (await cluster.leader()).status()).firstOffset > (reason.end ?? Infinity));
+  t.ok((await machineStatus(await cluster.leader())).firstOffset > (reason.end ?? Infinity));
   cluster.clients.heal();
   await cluster.until('it to go on', () => behind.store.get('count') === 3000);
   await clock.run(behind.submit('key0 .'));
@@ -178,7 +180,7 @@ t.test('a machine that misses how a command was skipped goes on with a copy', as
 
 t.test('a copy of a state that is replaced meanwhile is not completed', async (t) => {
   const { cluster, clock } = await started();
-  const client = cluster.client();
+  const client = await clock.run(cluster.client()[internal].machineClient());
   const codec = new CommandCodec('texts');
   const store = await KeyValueStore.open(null);
   store.transact(() => {
@@ -214,7 +216,7 @@ t.test('a copy of a state that is replaced meanwhile is not completed', async (t
 
 t.test('of two copies that begin at the same time, only the first is written', async (t) => {
   const { cluster, clock } = await started();
-  const client = cluster.client();
+  const client = await clock.run(cluster.client()[internal].machineClient());
   const codec = new CommandCodec('texts');
   const store = await KeyValueStore.open(null);
   store.transact(() => store.set('key', 'value'));
@@ -249,7 +251,9 @@ t.test('a copy whose writer has gone is followed by another', async (t) => {
   const machine = await open('machine');
   const client = cluster.client();
   const lost = { session: Buffer.alloc(sessionBytes, 1), number: 1, data: Buffer.alloc(0) };
-  await clock.run(client.append(new CommandCodec('texts').encode({ kind: 'begin', ...lost })));
+  await clock.run(
+    appendRecord(client, new CommandCodec('texts').encode({ kind: 'begin', ...lost })),
+  );
   await clock.run(submit(machine, 500));
   await clock.pass(10_000);
   const cursor = client.cursor('machine/texts');

@@ -7,6 +7,7 @@ import { sized } from '../../support/sizes.js';
 import { ExpiryRun } from '../../records/expiry-run.js';
 import { JobCluster } from '../../records/job-cluster.js';
 import { contentOf } from '../../records/store-invariants.js';
+import { machineStatus } from '../../support/machine-log.js';
 
 const [minuteMs, dayMs] = [60_000, 86_400_000];
 const KiB = 2 ** 10;
@@ -91,7 +92,7 @@ t.test('over months, the store and the log follow the live keys', async (t) => {
       await jobs.run(jobs.restart(id, { losesStore: below(2) === 0 }));
       await cluster.clock.pass(8000);
     }
-    const statuses = await Promise.all(cluster.nodes.map((node) => node.status()));
+    const statuses = await Promise.all(cluster.nodes.map(machineStatus));
     logBytesMax = Math.max(
       logBytesMax,
       ...statuses.map((each) => each.endOffset - each.firstOffset),

@@ -10,6 +10,7 @@ import { FaultRun } from '../../records/fault-run.js';
 import type { JobProcess } from '../../records/job-cluster.js';
 import { JobCluster, queue } from '../../records/job-cluster.js';
 import { keysOf } from '../../records/store-invariants.js';
+import { machineLog, machineStatus } from '../../support/machine-log.js';
 
 const [minuteMs, dayMs] = [60_000, 86_400_000];
 const KiB = 2 ** 10;
@@ -46,9 +47,9 @@ t.test('waiting workers and stalled checks write nothing for over an hour', asyn
     await jobs.run(process.locks.request('a', () => process.add({})));
   }
   await pass(sessionMs / minuteMs + 5);
-  const end = await jobs.run(jobs.admin.end());
+  const end = await jobs.run(machineLog(jobs.admin).end());
   await pass(sized(65, 120));
-  t.same(await jobs.run(jobs.admin.end()), end);
+  t.same(await jobs.run(machineLog(jobs.admin).end()), end);
   await jobs.run(jobs.outside().add({}));
   await jobs.cluster.clock.pass(1000);
   t.same(completed.toSorted(), ['1', '2', '3']);
@@ -85,7 +86,7 @@ for (const hasStreams of sized([true], [false, true])) {
     const { cluster, ids } = jobs;
     const streams = hasStreams ? await jobs.run(jobs.openStreams('n1')) : undefined;
     const logBytes = async () => {
-      const statuses = await Promise.all(cluster.nodes.map((node) => node.status()));
+      const statuses = await Promise.all(cluster.nodes.map(machineStatus));
       return Math.max(...statuses.map(({ firstOffset, endOffset }) => endOffset - firstOffset));
     };
     let [writtenBytes, keysMax, bytesMax] = [0, 0, 0];

@@ -134,10 +134,10 @@ export class Application {
     this.#disks.clear();
   }
 
-  /** The size of the default log on the disk. */
+  /** The size of all logs on the disk. */
   get logBytes(): number {
     const files = this.cluster.node(id).disk.files();
-    const segments = files.filter(({ path }) => /^\/data\/log\/.*\.segment$/.test(path));
+    const segments = files.filter(({ path }) => path.endsWith('.segment'));
     return segments.reduce((sum, { length }) => sum + length, 0);
   }
 

@@ -2,6 +2,7 @@
 import t from 'tap';
 import type { LogLogError, Streams } from '../../../index.js';
 import { churn, isIntact, KiB, MiB, put, SmallCluster } from './small-cluster.js';
+import { machineLog, machineStatus } from '../../support/machine-log.js';
 
 const streamBytes = 50 * KiB;
 
@@ -138,12 +139,12 @@ for (const [volumeBytes, isSlowed] of [
       };
       const aloneMs = await timed();
       await cluster.sleep(2000);
-      let offset = (await cluster.node('n2').status()).firstOffset;
+      let offset = (await machineStatus(cluster.node('n2'))).firstOffset;
       let isWriting = true;
       const writing = timed().finally(() => (isWriting = false));
       // 3 MiB/s. The writer and its snapshots can add 5 MiB/s to the log.
       while (isWriting) {
-        const { next } = await admin.readPage({ offset, limit: 256 * KiB, node: 'n2' });
+        const { next } = await machineLog(admin).readPage({ offset, limit: 256 * KiB, node: 'n2' });
         await cluster.sleep((next - offset + KiB) / 3100);
         offset = next;
       }
@@ -162,7 +163,7 @@ for (const [volumeBytes, isSlowed] of [
   t.test(`writes wait for an interrupted snapshot, with volumes of ${volumeBytes}`, async (t) => {
     const small = await SmallCluster.start({ volumeBytes });
     const { cluster } = small;
-    const end = async () => (await cluster.node('n1').status()).commitOffset;
+    const end = async () => (await machineStatus(cluster.node('n1'))).commitOffset;
     const timed = async () => {
       const startMs = cluster.clock.monotonicMs();
       await churn(small.on(), 512 * KiB);

@@ -4,6 +4,7 @@ import { seededRandom } from '../../../testing/seeded-random.js';
 import { seeds } from '../../support/seeds.js';
 import { Application } from './application.js';
 import { KiB, MiB, put } from './small-cluster.js';
+import { machineLog } from '../../support/machine-log.js';
 
 const node = { segmentBytesMax: 256 * KiB };
 
@@ -27,7 +28,7 @@ async function withBacklog(): Promise<Application> {
   const app = new Application({ node, diskDelayMs: () => 1 });
   await app.run(app.open());
   const machine = await app.run(app.openMachine('own'));
-  await app.run(app.client.cursor('reader').save(0));
+  await app.run(machineLog(app.client).cursor('reader').save(0));
   await app.run(churn(app, 24));
   await app.run(machine.snapshot());
   return app;
@@ -36,8 +37,8 @@ async function withBacklog(): Promise<Application> {
 t.test('garbage that waits for a trim at a start is not attributed to a machine', async (t) => {
   const app = await withBacklog();
   const { client, cluster } = app;
-  const { end } = await app.run(client.end());
-  await app.run(client.cursor('reader').remove());
+  const { end } = await app.run(machineLog(client).end());
+  await app.run(machineLog(client).cursor('reader').remove());
   while (((await app.run(client.cursor('machine/streams').position())) ?? 0) < end)
     await cluster.clock.pass(1);
   app.kill();
@@ -50,9 +51,9 @@ t.test('garbage that waits for a trim at a start is not attributed to a machine'
 
 t.test('garbage that a slow reader delays is not attributed to a machine', async (t) => {
   const app = await withBacklog();
-  await app.run(app.client.cursor('reader').remove());
+  await app.run(machineLog(app.client).cursor('reader').remove());
   for (let second = 0; second < 60; second += 1) {
-    await app.run(app.client.readPage({ offset: 0, limit: 1 }));
+    await app.run(machineLog(app.client).readPage({ offset: 0, limit: 1 }));
     await app.cluster.clock.pass(1000);
   }
   t.ok(app.logBytes > 10 * MiB, 'the trim is waiting');
@@ -61,7 +62,7 @@ t.test('garbage that a slow reader delays is not attributed to a machine', async
 
 t.test('closing completes several trims, including the deletion of their files', async (t) => {
   const app = await withBacklog();
-  await app.run(app.client.cursor('reader').remove());
+  await app.run(machineLog(app.client).cursor('reader').remove());
   await app.run(app.close());
   t.ok(app.logBytes < MiB, `the log has ${app.logBytes} bytes`);
   t.same(app.logged, []);

@@ -1,4 +1,4 @@
-/** A simulated cluster with streams, jobs and an application's own machine in its default log, and what they acknowledged. */
+/** A simulated cluster with streams, jobs and an application's own machine, and what they acknowledged. */
 import assert from 'node:assert/strict';
 import { createClient } from '../../../client/client.js';
 import { internal } from '../../../client/internal.js';

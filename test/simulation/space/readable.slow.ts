@@ -2,6 +2,7 @@
 import t from 'tap';
 import { SimulatedCluster } from '../../../testing/simulated-cluster.js';
 import { isIntact, KiB, MiB, put, SmallCluster } from './small-cluster.js';
+import { machineStatus } from '../../support/machine-log.js';
 
 async function fill(small: SmallCluster): Promise<void> {
   small.volumeBytes = 0;
@@ -40,7 +41,7 @@ t.test('streams open behind such an election, and refuse writes with the reason'
   const refusal = { code: 'RESOURCE_EXHAUSTED', message: /not enough disk space/ };
   await t.rejects(small.run(put(small.on(), 'new', KiB)), refusal);
   t.ok(clock.monotonicMs() - beganMs < 1500, 'nothing waits for a timeout');
-  const { durableOffset, endOffset } = await small.cluster.node('n1').status();
+  const { durableOffset, endOffset } = await machineStatus(small.cluster.node('n1'));
   t.ok(durableOffset < endOffset, 'the election is not written');
   small.volumeBytes = 16 * MiB;
   await clock.pass(3000);

@@ -4,10 +4,10 @@ import type { Test } from 'tap';
 import type { Command, LogLogError } from '../../../index.js';
 import { Machine } from '../../../index.js';
 import { CommandCodec, sessionBytes } from '../../../machine/command.js';
-import { machineNameIn } from '../../../proto/machine-entries.js';
 import { all } from '../../streams/simulated-streams.js';
 import type { SmallOptions } from './small-cluster.js';
 import { churn, isIntact, KiB, MiB, put, SmallCluster } from './small-cluster.js';
+import { appendRecord, machineLog, machineStatus } from '../../support/machine-log.js';
 
 function simulated(options: SmallOptions, body: (t: Test, small: SmallCluster) => Promise<void>) {
   return async (t: Test) => {
@@ -17,12 +17,7 @@ function simulated(options: SmallOptions, body: (t: Test, small: SmallCluster) =
 }
 
 async function firstOffset({ cluster }: SmallCluster, id = 'n1'): Promise<number> {
-  return (await cluster.node(id).status()).firstOffset;
-}
-
-async function ownEntries({ admin }: SmallCluster, from?: number): Promise<string[]> {
-  const entries = await all(admin.read({ from, verify: true }));
-  return entries.flatMap(({ data }) => (machineNameIn(data) === undefined ? data.toString() : []));
+  return (await machineStatus(cluster.node(id))).firstOffset;
 }
 
 /** `KEY` deletes the key, and `KEY VALUE` sets it. */
@@ -78,9 +73,9 @@ for (const [name, options] of [
       for (let i = 0; i < 20; i += 1) await small.on().delete(`s${i}`);
       await small.cluster.sleep(120_000);
       t.ok(small.usedBytes() < 700 * KiB, `${small.usedBytes()} bytes remain`);
-      const { end } = await small.admin.end();
+      const { end } = await machineLog(small.admin).end();
       await small.cluster.sleep(300_000);
-      t.equal((await small.admin.end()).end, end);
+      t.equal((await machineLog(small.admin).end()).end, end);
     }),
   );
 }
@@ -107,8 +102,8 @@ t.test(
     await machine.submit('a 1');
     await machine.close();
     await churn(small.on(), 2 * MiB);
-    const { end } = await admin.end();
-    await admin.cursor('audit').save(end);
+    const { end } = await machineLog(admin).end();
+    await machineLog(admin).cursor('audit').save(end);
     await churn(small.on(), 4 * MiB);
     await cluster.sleep(40_000);
     t.equal(await firstOffset(small), 0);
@@ -118,7 +113,7 @@ t.test(
     t.equal(again.store.get('a'), '1');
     t.ok((await firstOffset(small)) <= end);
     t.match((await small.space())?.heldBy, `cursor "audit" at offset ${end} holds the log`);
-    await admin.cursor('audit').remove();
+    await machineLog(admin).cursor('audit').remove();
     await cluster.sleep(60_000);
     t.ok(small.usedBytes() < MiB);
   }),
@@ -130,22 +125,24 @@ t.test(
     const { admin, cluster } = small;
     const leader = await cluster.leader().catch(() => cluster.node('n1'));
     const signal = new AbortController().signal;
+    const { clusterId } = await machineStatus(leader);
     let saved = 0;
     for (let round = 0; round < 12; round += 1) {
-      const { to = 0 } = (await admin.end()).reclaimed ?? {};
+      const { to = 0 } = (await machineLog(admin).end()).reclaimed ?? {};
       const writing = churn(small.on(), 1.5 * MiB);
       // The range is recorded just before its trim.
       while (
-        ((await leader.service.end({ linearizable: false }, signal)).reclaimed?.to ?? 0) === to
+        ((await leader.service.end({ linearizable: false, clusterId }, signal)).reclaimed?.to ??
+          0) === to
       )
         await cluster.sleep(0.1);
       const before = await firstOffset(small, leader.id);
-      await leader.service.saveCursor({ name: 'late', offset: before }, signal);
+      await leader.service.saveCursor({ name: 'late', offset: before, clusterId }, signal);
       await writing;
       await cluster.sleep(1000);
-      const page = await all(admin.read({ from: 'start', limit: 1 }));
+      const page = await all(machineLog(admin).read({ from: 'start', limit: 1 }));
       if (page.length === 1 && (await firstOffset(small, leader.id)) === before) saved += 1;
-      await admin.cursor('late').remove();
+      await machineLog(admin).cursor('late').remove();
       await cluster.sleep(2000);
     }
     t.ok(saved > 0, `${saved} trims were withdrawn`);
@@ -153,24 +150,19 @@ t.test(
 );
 
 t.test(
-  'readers pass over reclaimed entries, but not over trimmed ones of the application',
+  'entries neither hold the records of machines nor leave with them',
   simulated({}, async (t, small) => {
     const { admin } = small;
-    const { end: early } = await admin.end();
-    await churn(small.on(), 3 * MiB);
-    const { offset } = await admin.append('first');
-    t.ok((await firstOffset(small)) > early);
-    t.same(await ownEntries(small, 0), ['first']);
-    t.same(await ownEntries(small, early), ['first']);
-    await churn(small.on(), MiB);
-    const { end: after } = await admin.end();
-    await churn(small.on(), 3 * MiB);
-    await small.cluster.sleep(10_000);
+    await admin.append('first');
+    await churn(small.on(), 6 * MiB);
     await admin.append('second');
-    t.ok((await firstOffset(small)) > after);
-    await t.rejects(ownEntries(small, 0), { code: 'OFFSET_TRIMMED' });
-    await t.rejects(ownEntries(small, offset), { code: 'OFFSET_TRIMMED' });
-    t.same(await ownEntries(small, after), ['second']);
+    await small.cluster.sleep(45_000);
+    t.ok((await firstOffset(small)) > 5 * MiB);
+    const entries = await all(machineLog(admin).read({ verify: true }));
+    t.same(
+      entries.map(({ data }) => data.toString()),
+      ['first', 'second'],
+    );
   }),
 );
 
@@ -182,13 +174,15 @@ t.test(
     let expected = 0;
     const writing = churn(small.on(), 4 * MiB);
     while (expected < 4 * MiB) {
-      expected = (await admin.readPage({ offset: expected, limit: 1 })).next;
+      expected = (await machineLog(admin).readPage({ offset: expected, limit: 1 })).next;
       await cluster.sleep(500);
     }
     await writing;
     await churn(small.on(), 2 * MiB);
     await cluster.sleep(10_000);
-    await t.rejects(admin.readPage({ offset: expected, limit: 1 }), { code: 'OFFSET_TRIMMED' });
+    await t.rejects(machineLog(admin).readPage({ offset: expected, limit: 1 }), {
+      code: 'OFFSET_TRIMMED',
+    });
   }),
 );
 
@@ -249,9 +243,9 @@ t.test(
       for (let i = 0; i < 12; i += 1) await machine.submit(`key${i % 3} ${value}`);
     }
     await small.cluster.sleep(180_000);
-    const { end } = await small.admin.end();
+    const { end } = await machineLog(small.admin).end();
     await small.cluster.sleep(180_000);
-    t.equal((await small.admin.end()).end, end);
+    t.equal((await machineLog(small.admin).end()).end, end);
     t.ok(small.usedBytes() < 10 * MiB, `${small.usedBytes()} bytes`);
   }),
 );
@@ -260,7 +254,7 @@ t.test(
   'a snapshot whose author has crashed is replaced within seconds',
   simulated({ size: 3 }, async (t, small) => {
     const lost = { session: Buffer.alloc(sessionBytes, 1), number: 1, data: Buffer.alloc(0) };
-    await small.admin.append(new CommandCodec('streams').encode({ kind: 'begin', ...lost }));
+    await appendRecord(small.admin, new CommandCodec('streams').encode({ kind: 'begin', ...lost }));
     await churn(small.on(), 2 * MiB);
     await small.cluster.sleep(5000);
     t.ok((await firstOffset(small)) > 0);
@@ -323,7 +317,7 @@ t.test(
     await small.restart('n3', { keepHistory: true });
     const [shard = ''] = await small.on().shard('chats/', { logs: 1 });
     const firstOffsets = async () => {
-      const statuses = await Promise.all([admin.status(), admin.log(shard).status()]);
+      const statuses = await Promise.all([machineLog(admin).status(), admin.log(shard).status()]);
       return statuses.map(({ nodes: [node] }) => (node?.reachable ? node.firstOffset : -1));
     };
     await t.rejects(admin.reclaim(), { code: 'CHANGE_REJECTED', message: /n3 runs with keepHist/ });

@@ -11,6 +11,7 @@ import { loadIdentity, saveIdentity } from '../../../server/identity/identity.js
 import { StreamService } from '../../../streams/service/stream-service.js';
 import { MemoryStateDisk } from '../../../testing/memory-state-disk.js';
 import { directory, SimulatedCluster } from '../../../testing/simulated-cluster.js';
+import { machineLog } from '../../support/machine-log.js';
 
 export const KiB = 2 ** 10;
 export const MiB = 2 ** 20;
@@ -27,7 +28,7 @@ export interface SmallOptions {
 }
 
 interface Member {
-  /** By log id; the default log has ''. */
+  /** By log id; the reserved log has ''. */
   readonly disks: Map<string, MemoryStateDisk>;
   streams?: Streams | undefined;
 }
@@ -97,9 +98,9 @@ export class SmallCluster {
     return this.cluster.node(id).disk.usedBytes + this.#storeBytes(id);
   }
 
-  /** The leader's account of the default log. */
+  /** The leader's account of the reserved log. */
   async space() {
-    const { nodes } = await this.admin.status();
+    const { nodes } = await machineLog(this.admin).status();
     return nodes.flatMap((node) => (node.reachable && node.space) || [])[0];
   }
 

@@ -19,6 +19,7 @@ import { LocalStreams } from '../../streams/local-streams.js';
 import { itemsOf } from '../../streams/random-commands.js';
 import { ShardedCluster } from '../../streams/sharded-cluster.js';
 import { all, codeOf, json, simulated, text, textOf } from '../../streams/simulated-streams.js';
+import { machineLog } from '../../support/machine-log.js';
 
 const options = { prefix: 'a/', leaseMs: 6000, onError() {} };
 
@@ -151,7 +152,7 @@ t.test(
       await loseQuorum(cluster, 60_000);
     }
     t.same(await ended(observer), [true, true]);
-    const client = cluster.client('admin');
+    const client = machineLog(cluster.client('admin'));
     // Replicas compare their state once after a change.
     await pause(90_000);
     const before = await client.end();

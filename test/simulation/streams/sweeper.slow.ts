@@ -12,12 +12,14 @@ import { ProcessClock } from '../../../testing/process-clock.js';
 import { SimulatedCluster } from '../../../testing/simulated-cluster.js';
 import { ShardedCluster } from '../../streams/sharded-cluster.js';
 import { all, request, simulated } from '../../streams/simulated-streams.js';
+import { machineLog } from '../../support/machine-log.js';
 
 const settings = { logger: undefined, hotBytes: Infinity };
 const sweepEntry = encodeCommand(sweepCommand, Buffer.alloc(0));
 
 async function sweepsIn(client: Client): Promise<number> {
-  return (await all(client.read())).filter(({ data }) => data.includes(sweepEntry)).length;
+  return (await all(machineLog(client).read())).filter(({ data }) => data.includes(sweepEntry))
+    .length;
 }
 
 async function start(version: number) {
@@ -66,9 +68,9 @@ for (const [version, sweepsMax] of [
     );
     const sweeps = await run(sweepsIn(admin));
     t.ok(sweeps <= sweepsMax, `${sweeps} commands`);
-    const { end } = await run(admin.end());
+    const { end } = await run(machineLog(admin).end());
     await cluster.clock.pass(20_000);
-    t.equal((await run(admin.end())).end, end);
+    t.equal((await run(machineLog(admin).end())).end, end);
   });
 }
 

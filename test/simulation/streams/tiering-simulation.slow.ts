@@ -17,6 +17,7 @@ import { clusterName, directory } from '../../../testing/simulated-cluster.js';
 import { seeds } from '../../support/seeds.js';
 import { randomCommands } from '../../streams/random-commands.js';
 import { contentOf, extentsIn, replay, tieredCluster } from '../../streams/tiered-cluster.js';
+import { machineLog } from '../../support/machine-log.js';
 
 const rounds = 20;
 const commandsPerRound = 25;
@@ -92,9 +93,10 @@ class Run {
     const { cluster, run } = this.#parts;
     const client = cluster.client('model');
     const copy = async () => {
-      const { end: to } = await client.end();
+      const { end: to } = await machineLog(client).end();
       const from = this.#entries.at(-1)?.end ?? 0;
-      for await (const entry of client.read({ from, to, follow: true })) this.#entries.push(entry);
+      for await (const entry of machineLog(client).read({ from, to, follow: true }))
+        this.#entries.push(entry);
       await client.cursor('machine/model').save(this.#entries.at(-1)?.offset ?? 0);
       await client.close();
     };
