@@ -13,6 +13,8 @@ export interface EnvelopeFormat {
   /** What the file is; one word. */
   readonly kind: string;
   readonly version: number;
+  /** Marks the values that releases which know only `version` must refuse. */
+  readonly laterVersion?: number;
 }
 
 const headLine = /^loglog ([a-z-]+) ([0-9]+) ([0-9a-f]{8})\n/;
@@ -76,7 +78,7 @@ export function decodeEnvelope(format: EnvelopeFormat, bytes: Buffer, path: stri
   if (kind !== format.kind || checksum !== checksumOf(kind, version, [json])) {
     throw new LogLogError('DATA_CORRUPT', `${path}: the ${format.kind} file is corrupt`);
   }
-  if (version !== String(format.version)) {
+  if (version !== String(format.version) && version !== String(format.laterVersion)) {
     throw new LogLogError('FORMAT_UNKNOWN', `${path}: unknown ${kind} format version ${version}`);
   }
   return JSON.parse(json.toString()) as unknown;

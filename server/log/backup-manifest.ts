@@ -14,17 +14,24 @@ import type { SegmentFormat } from './segment.js';
 
 export interface BackupManifest extends SegmentFormat {
   readonly clusterName: string;
+  /**
+   * Writes the later format version. Releases before 0.13.0 would restore the default log without its machines, and the log of a new
+   * cluster has nothing else that they refuse.
+   */
+  readonly refusesEarlierReleases?: boolean;
 }
 
 const fileName = 'backup';
-const format = { kind: 'backup', version: 1 } as const;
+const format = { kind: 'backup', version: 1, laterVersion: 2 } as const;
 
 export function encodeManifest({
   clusterId,
   clusterName,
   segmentBytesMax,
+  refusesEarlierReleases = false,
 }: BackupManifest): Buffer {
-  return encodeEnvelope(format, { clusterId, clusterName, segmentBytesMax });
+  const version = refusesEarlierReleases ? format.laterVersion : format.version;
+  return encodeEnvelope({ ...format, version }, { clusterId, clusterName, segmentBytesMax });
 }
 
 /** Throws DATA_CORRUPT and FORMAT_UNKNOWN, naming `source`. */

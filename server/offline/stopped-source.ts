@@ -8,10 +8,11 @@
 import { genesisChain } from '../../proto/batch.js';
 import { LogLogError } from '../../proto/errors.js';
 import { batchBytesMax } from '../../proto/limits.js';
+import { oldestPeerVersion } from '../../proto/versions.js';
 import { ObjectNames } from '../archive/object-names.js';
 import type { Disk } from '../disk/disk.js';
 import type { Identity } from '../identity/identity.js';
-import { loadIdentity } from '../identity/identity.js';
+import { firstVersionOf, loadIdentity } from '../identity/identity.js';
 import type { ArchiveState } from '../log/archive-state.js';
 import { loadBase, pendingInstall, readBase } from '../log/base.js';
 import { loadCheckpoint } from '../log/checkpoint.js';
@@ -156,6 +157,8 @@ async function describeLog(environment: SourceEnvironment, log: StoppedLog): Pro
     end: state.endOffset,
     endChain: state.endChain,
     mayBeSnapshot: true,
+    // An upgraded log records its version. A backup from before the upgrade must remain the way back.
+    refusesEarlierReleases: firstVersionOf(identity) >= oldestPeerVersion,
     reclaimed: to > 0 ? { from, to } : undefined,
     async copyTo(copy) {
       if (archive && copy.endOffset < localOffset) {

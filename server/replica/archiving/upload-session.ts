@@ -179,7 +179,8 @@ export class UploadSession {
       await this.#list(location);
     } else if (this.uploader === undefined && uploader.endOffset >= this.#manifestOffset) {
       const { inventory } = uploader;
-      await inventory.put(inventory.bucket.names.manifest, [encodeManifest(identity)]);
+      const manifest = encodeManifest({ ...identity, refusesEarlierReleases: true });
+      await inventory.put(inventory.bucket.names.manifest, [manifest]);
     } else if (uploader.hasCompleteSegment) {
       const name = uploader.inventory.bucket.names.segment(uploader.segmentsEnd);
       if (await this.#isCurrent(uploader, name)) await this.#inTurn(() => uploader.uploadSegment());
