@@ -36,7 +36,7 @@ export function backupCommand(): Command {
     .summary('back up an application or a running cluster')
     .description(
       'Back up all logs of an application or a running cluster to a directory. Later runs are incremental. All ' +
-        'data is verified against its digests and the hash chain. A named log is kept in logs/NAME.',
+        'data is verified against its digests and the hash chain. Streams, keys, jobs and state machines are kept in logs/_machines, and a named log in logs/NAME.',
     )
     .argument('<directory>', 'empty directory, or an existing backup to update')
     .addOption(jsonOption())

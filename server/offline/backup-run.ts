@@ -1,5 +1,6 @@
 /** One run of `loglog backup`, whatever its source: it locks and checks the directory, and updates each selected log. */
 import { LogLogError } from '../../proto/errors.js';
+import { isMachineLog, machineLogOf } from '../../proto/machine-log.js';
 import type { LogState } from '../log/log-state.js';
 import { describeMissing } from '../log/machine-coverage.js';
 import { OtherHistoryError } from './backup-history.js';
@@ -16,7 +17,7 @@ import type { OfflineEnvironment } from './offline-log.js';
 /** A running cluster or the data directory of a stopped one. Throughout, `log` is undefined for the default log. */
 export interface ClusterSource extends Claimant {
   describe(log: string | undefined): Promise<BackupSource>;
-  /** Lists the named logs if the default log, which has their catalogue, cannot be copied. */
+  /** Lists the other logs before the default log, which has their catalogue, is copied, or if it cannot be. */
   listLogs(): Promise<readonly string[]>;
   /** Whether the failure of a named log means that the caller may not read it. */
   isDenial?(error: unknown): Promise<boolean>;
@@ -64,10 +65,12 @@ export async function backUpLog(
   directory: string,
   describe: () => Promise<BackupSource>,
   claim: Claim,
+  copyMachineLog?: () => Promise<void>,
 ): Promise<BackupUpdate> {
   const first = await describe();
   return withBackupLock(environment.disk, directory, first.clusterId, async () => {
-    const update = await updateBackup(environment, directory, { first, describe, claim });
+    const request = { first, describe, claim, copyMachineLog };
+    const update = await updateBackup(environment, directory, request);
     await finishRun(environment.disk, directory);
     return update;
   });
@@ -95,7 +98,7 @@ class BackupRun {
   async copyAll(directory: string, selection: 'all' | 'default'): Promise<BackupOutcome> {
     const failures = new Map<string | undefined, unknown>();
     const denied: string[] = [];
-    const names = await this.#copyDefaultLog(directory).catch((error: unknown) => {
+    const names = await this.#copyDefaultLog(directory, selection).catch((error: unknown) => {
       if (error instanceof OtherHistoryError || selection === 'default') throw error;
       failures.set(undefined, error);
       // A failed listing must not hide the first failure.
@@ -116,14 +119,24 @@ class BackupRun {
   }
 
   /** Returns the named logs in its catalogue. */
-  async #copyDefaultLog(directory: string): Promise<readonly string[]> {
+  async #copyDefaultLog(
+    directory: string,
+    selection: 'all' | 'default',
+  ): Promise<readonly string[]> {
     const { disk } = this.#environment;
     const describe = (): Promise<BackupSource> => this.#source.describe(undefined);
     const copyNamedLogs: CopyNamedLogs = async (staging, state) => {
       // A log that fails must not keep the others from being backed up. `copyAll` tries it again, and reports that.
       for (const log of namesIn(state)) await this.#updateNamedLog(staging, log).catch(() => {});
     };
-    const request = { first: await describe(), describe, claim: this.#claim, copyNamedLogs };
+    const copyMachineLog = selection === 'all' ? this.#machineLogCopier(directory) : undefined;
+    const request = {
+      first: await describe(),
+      describe,
+      claim: this.#claim,
+      copyNamedLogs,
+      copyMachineLog,
+    };
     const update = await updateBackup(this.#environment, directory, request);
     await recordSite(disk, directory, this.#source, update.kept);
     await this.#report(undefined, directory, update);
@@ -136,7 +149,16 @@ class BackupRun {
       logLocation(backup, log),
       () => this.#source.describe(log),
       this.#claim,
+      isMachineLog(log) ? undefined : this.#machineLogCopier(backup, log),
     );
+  }
+
+  /** A named log that had only machines has kept them, and the operator may have deleted a machine log. */
+  #machineLogCopier(backup: string, source?: string): () => Promise<void> {
+    const log = machineLogOf(source);
+    return async () => {
+      if ((await this.#source.listLogs()).includes(log)) await this.#updateNamedLog(backup, log);
+    };
   }
 
   async #report(log: string | undefined, directory: string, update: BackupUpdate): Promise<void> {

@@ -16,6 +16,7 @@ import { decodeBase } from '../log/base.js';
 import type { LogState } from '../log/log-state.js';
 import type { Coverage } from '../log/machine-coverage.js';
 import { coverageOf } from '../log/machine-coverage.js';
+import { hasLeavingMachines } from '../log/role.js';
 import { isTooLate } from '../log/trim.js';
 import type { CopiedLog } from './backup.js';
 import { LogCopy, overtaken } from './backup.js';
@@ -71,6 +72,8 @@ export interface UpdateRequest {
   readonly claim: Claim;
   /** If set, a new history replaces the old one only when its named logs are copied too. */
   readonly copyNamedLogs?: CopyNamedLogs;
+  /** Backs up the log to which a migration has moved the machines. It runs while this backup can still restore them. */
+  readonly copyMachineLog?: (() => Promise<void>) | undefined;
 }
 
 /**
@@ -111,6 +114,7 @@ class Backup {
   readonly #environment: OfflineEnvironment;
   readonly #directory: string;
   readonly #copyNamedLogs: CopyNamedLogs | undefined;
+  readonly #copyMachineLog: UpdateRequest['copyMachineLog'];
   readonly #claim: Claim;
   /** Where the backup ended before this run. */
   #from: number | undefined;
@@ -118,8 +122,9 @@ class Backup {
   constructor(
     environment: OfflineEnvironment,
     directory: string,
-    { claim, copyNamedLogs }: UpdateRequest,
+    { claim, copyNamedLogs, copyMachineLog }: UpdateRequest,
   ) {
+    this.#copyMachineLog = copyMachineLog;
     this.#claim = claim;
     this.#copyNamedLogs = copyNamedLogs;
     this.#environment = environment;
@@ -161,6 +166,7 @@ class Backup {
     if (copy.endOffset === source.end && copy.state.endChain !== endChain)
       return { obstacle: 'history' };
     copy.acceptsNewLineage = this.#claim.mayExtend || from === 0;
+    if (hasLeavingMachines(copy.state)) copy.beforeSeparation = this.#copyMachineLog;
     // A first copy in place can be resumed. That of a reclaimed log would lack its snapshots until it is complete.
     if (copy.endOffset === 0 && reclaimed === undefined) await copy.begin();
     if (copy.endOffset >= firstOffset) {
@@ -217,6 +223,8 @@ class Backup {
         await commitReplacement(disk, directory, { history });
         return { ...update, kept: join(directory, history) };
       }
+      if (previous !== undefined && hasLeavingMachines(previous) && !hasLeavingMachines(state))
+        await this.#copyMachineLog?.();
       const keeps =
         previous !== undefined &&
         (reason.hasOwnEntries === true || update.coverage.missingMachines.length > 0);
