@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { systemClock, systemRandom } from '../../common/system.js';
 import { findShardStore } from './salvage/stored-state.js';
 import { LogLogError } from '../../proto/errors.js';
+import { isMachineLog, machineLogName } from '../../proto/machine-log.js';
 import type {
   RecoverableLog,
   Recovered,
@@ -16,6 +17,7 @@ import {
   archiveEndIfAhead,
   describeMissing,
   inspectForRecovery,
+  machineLogToRecover,
   planRecovery,
   recoverNode,
   recoverReplica,
@@ -63,7 +65,7 @@ export function recoverCommand(): Command {
       'After a permanent loss of quorum, make a stopped node the only member of its cluster. ' +
         'Entries stored only on other nodes are lost, even if they were acknowledged, and those ' +
         "nodes can rejoin only with empty data directories. Use 'loglog survey' to choose the " +
-        'node. Named logs on the same nodes as the default log are recovered and adopted with it. If ' +
+        'node. Streams, keys, jobs, state machines and the named logs on the same nodes are recovered and adopted with the default log. If ' +
         'others depend on other nodes, the command lists them and exits with status 3.',
     )
     .requiredOption('--data <directory>', 'data directory of the surviving node', parsePath)
@@ -99,29 +101,41 @@ interface RecoveredReplica extends Recovered {
   readonly key: string;
 }
 
+interface RecoveredLogs {
+  /** Includes the reserved log. */
+  readonly named: readonly RecoveredReplica[];
+  /** The named logs that depend on other nodes. */
+  readonly others: readonly string[];
+  /** Whether the catalogue lists a reserved log that this node cannot recover. */
+  readonly lacksMachines?: boolean;
+}
+
 /** The default log comes last: its voters tell which named logs are lost, also when an interrupted command is repeated. */
 async function recover(options: RecoverCommandOptions): Promise<void> {
   const { data, id, acceptLossOf: clusterName, acceptPartial, log, all, json } = options;
   await access(data);
   const failures = new LogFailures();
-  const { named, others } = await whileLocked(systemDisk, data, () =>
+  const { named, others, lacksMachines } = await whileLocked(systemDisk, data, () =>
     recoverNamedLogs(options, failures),
   );
   if (namedLogOf(options) === undefined)
     await report(await recoverNode(environment, data, id, clusterName, { acceptPartial }), options);
   for (const each of named) await report(each, options);
   if (existsSync(join(data, 'streams'))) warnOfStreamOffsets();
-  const [first] = named;
+  // This loads the state machines, which --help does not need.
+  const { adoptMachineLog, adoptReplicas } = await import('../../embed/restored.js');
+  const node = { data, id, clusterName };
+  const adopts = log === undefined && !all;
+  const adopted = named.filter((each) => adopts || (all && each.log === machineLogName));
+  if (adopted.length > 0 || lacksMachines) {
+    const keys = adopted.map(({ key }) => key);
+    await adoptReplicas(node, keys, { givesUpMachines: lacksMachines, onWarning: warn });
+  }
+  const isAdopted =
+    log === undefined ||
+    ([defaultLog, machineLogName].includes(log) && (await adoptMachineLog(node)));
+  const first = named.find((each) => each.log !== machineLogName || !isAdopted);
   if (first !== undefined) {
-    const adopts = log === undefined && !all;
-    if (adopts) {
-      // This loads the state machines, which --help does not need.
-      const { adoptReplicas } = await import('../../embed/restored.js');
-      await adoptReplicas(
-        { data, id, clusterName },
-        named.map(({ key }) => key),
-      );
-    }
     const next = adopts
       ? "the named logs are adopted; after adding nodes, replicate them with 'loglog logs rebalance'"
       : adoptionAdvice(all ? '--all' : first.log);
@@ -153,22 +167,33 @@ async function remainingError(data: string, names: readonly string[]): Promise<L
 async function recoverNamedLogs(
   options: RecoverCommandOptions,
   failures: LogFailures,
-): Promise<{ readonly named: RecoveredReplica[]; readonly others: readonly string[] }> {
+): Promise<RecoveredLogs> {
   const { data, id, acceptLossOf: clusterName, acceptPartial, log, all } = options;
   const replicas = await storedReplicas(systemDisk, data);
   const wanted = namedLogOf(options);
   if (wanted !== undefined) {
     const replica = selectLog(replicas, wanted, data);
-    await compareWithArchive(await inspectOne(replica, options), replica.name, options);
+    const inspected = await inspectOne(replica, options);
+    if (isMachineLog(replica.name) && inspected.hasData && inspected.role?.holds !== 'machines')
+      throw new LogLogError(
+        'OFFSET_TRIMMED',
+        `${replica.location} has only a part of the records that a migration was copying; recover another node`,
+      );
+    await compareWithArchive(inspected, replica.name, options);
     return { named: [await recoverOne(replica, options)], others: [] };
   }
   const root = await inspectForRecovery(environment, data, { id, clusterName, acceptPartial });
   await compareWithArchive(root, undefined, options);
   if (log === defaultLog) return { named: [], others: [] };
   const { lost, others } = planRecovery(id, root, replicas);
-  const selected = all ? replicas : lost;
+  const machines = await machineLogToRecover(environment, root, replicas, replicaOptions(options));
+  if (machines !== undefined)
+    await compareWithArchive(await inspectOne(machines, options), machineLogName, options);
+  const selected = all ? replicas.filter(({ name }) => name !== machineLogName) : lost;
   await compareWithArchives(selected, options);
-  const named: RecoveredReplica[] = [];
+  const named = machines === undefined ? [] : [await recoverOne(machines, options)];
+  const lacksMachines =
+    machines === undefined && root.catalogue.some(({ name }) => name === machineLogName);
   for (const replica of selected) {
     try {
       named.push(
@@ -180,7 +205,7 @@ async function recoverNamedLogs(
     }
   }
   const isHeld = (name: string): boolean => replicas.some((replica) => replica.name === name);
-  return { named, others: all ? others.filter((name) => !isHeld(name)) : others };
+  return { named, lacksMachines, others: all ? others.filter((name) => !isHeld(name)) : others };
 }
 
 /** Once the default log is recovered, a repeated command no longer selects these logs, so they must be refused before that. */
@@ -282,7 +307,9 @@ async function compareWithArchive(
   const remedy =
     name === undefined
       ? `run 'loglog restore ${url} --lineage ${lineage}' with a new --data`
-      : `restore the archive with --log ${name} --lineage ${lineage}`;
+      : name === machineLogName
+        ? `recover with --log ${defaultLog}, and restore the archive with --log ${name} --lineage ${lineage}`
+        : `restore the archive with --log ${name} --lineage ${lineage}`;
   throw new LogLogError(
     'CHANGE_REJECTED',
     `the archive of ${subjectOf(name)} ends at ${end} and is ahead of this node, whose log ends at ${endOffset} and is unchanged` +

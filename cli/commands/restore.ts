@@ -5,6 +5,7 @@ import { parseTimeOrAge } from '../../common/parse/time.js';
 import { parsePath } from '../../common/paths.js';
 import { isShardName } from '../../common/stream-names.js';
 import { LogLogError } from '../../proto/errors.js';
+import { machineLogName } from '../../proto/machine-log.js';
 import type {
   BackupOrigin,
   RestoreObserver,
@@ -44,8 +45,8 @@ export function restoreCommand(): Command {
     .summary('restore a backup or an archive as a new cluster')
     .description(
       'Restore everything in a backup or an archive into an empty data directory, ready for the application to start. ' +
-        `The source is not modified. With --log ${defaultLog}, restore only the default log, and keep the named logs in the directory. ` +
-        'With --log NAME, add one named log to the data directory of a stopped node.',
+        `The source is not modified. With --log ${defaultLog}, restore only the default log, and keep the other logs in the directory. ` +
+        `With --log NAME, add one log to the data directory of a stopped node; ${machineLogName} has the streams, keys, jobs and state machines.`,
     )
     .argument('<source>', "directory written by 'loglog backup', or archive URL")
     .option(
@@ -69,7 +70,7 @@ export function restoreCommand(): Command {
       parseOffset,
     )
     .option('--lineage <number>', 'lineage to restore, if the archive has several', parseOffset)
-    .option('--accept-partial', 'do without the named logs and stores that cannot be restored')
+    .option('--accept-partial', 'do without the logs and stores that cannot be restored')
     .addOption(selectionOption())
     .addOption(allOption())
     .addOption(jsonOption())
@@ -94,7 +95,7 @@ async function restore(source: string, options: RestoreCommandOptions): Promise<
   const owner = await prepareDestination(source, request.data);
   const beforeOpening = (): Promise<void> => handOver(request.data, owner);
   // These load the state machines, which --help does not need.
-  const { restoreDirectory } = await import('../../embed/restored.js');
+  const { adoptMachineLog, restoreDirectory } = await import('../../embed/restored.js');
   const { reportDirectory, reportLog } = await import('./restore/report.js');
   const failures = new LogFailures();
   const observer: RestoreObserver = {
@@ -107,9 +108,10 @@ async function restore(source: string, options: RestoreCommandOptions): Promise<
       ...observer,
       onRestored: (stored, result) => reportLog(options, request, stored, result),
     });
+    const isAdopted = log === machineLogName && (await adoptMachineLog(request));
     await beforeOpening();
-    if (!json) await printLines(adoptionAdvice(log));
-    if (isShardName(log)) warnOfStreamOffsets();
+    if (!json && !isAdopted) await printLines(adoptionAdvice(log));
+    if (isShardName(log) || log === machineLogName) warnOfStreamOffsets();
     return;
   }
   const outcome = await restoreDirectory(
@@ -140,7 +142,7 @@ function namedLogsOf(options: RestoreCommandOptions): NonNullable<RestoreRequest
 async function checkArguments(source: string, options: RestoreCommandOptions): Promise<void> {
   const { log, from, until } = options;
   if (namedLogOf(options) !== undefined && !namesNode(options))
-    throw invalid('--log with a named log requires --data, --id and --cluster-name');
+    throw invalid('--log NAME requires --data, --id and --cluster-name');
   for (const flag of ['until', 'from', 'lineage'] as const) {
     if (options[flag] !== undefined && !isUrl(source))
       throw invalid(`--${flag} requires an archive URL (s3:// or file://)`);
@@ -148,7 +150,7 @@ async function checkArguments(source: string, options: RestoreCommandOptions): P
   const hasOffset = (from ?? until?.point.offset) !== undefined;
   if (log === undefined && hasOffset && (await logsIn(source)).length > 0) {
     throw invalid(
-      `an offset belongs to one log; to restore all logs, omit --from and give --until as a time; for the default log alone, add --log ${defaultLog}`,
+      `an offset belongs to one log; to restore all logs, omit --from and give --until as a time; for the default log alone, add --log ${defaultLog}, and for streams, keys, jobs and state machines, --log ${machineLogName}`,
     );
   }
   if (isUrl(source)) return;

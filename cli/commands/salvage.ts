@@ -5,6 +5,7 @@ import { printable } from '../../common/printable.js';
 import type { Salvaged } from './salvage/salvage-logs.js';
 import { salvage } from './salvage/salvage-logs.js';
 import { LogLogError } from '../../proto/errors.js';
+import { machineLogName } from '../../proto/machine-log.js';
 import type { JsonOption } from '../shared/command-options.js';
 import { examples, jsonOption, parseBytes, parseLogName } from '../shared/command-options.js';
 import { adoptionAdvice } from '../shared/log-selection.js';
@@ -25,7 +26,7 @@ export function salvageCommand(): Command {
       'Create a single-node cluster with the content of the given stores: streams and jobs in the data ' +
         'directory of a stopped node, and the directories or SQLite databases of your own state machines. ' +
         'The shards in streams/shards are included. If --data is the directory of a stopped node, rebuild ' +
-        'the shards or named logs of the given stores there instead. Other entries and cursors are not ' +
+        'the shards or named logs of the given stores there instead, or with --log _machines that log. Other entries and cursors are not ' +
         'included. The content of the stores is not changed. After an interruption, run the command again.',
     )
     .argument('<stores...>', 'one store of each state machine')
@@ -65,10 +66,14 @@ export function salvageCommand(): Command {
           omitted.push(...logs);
         },
       });
+      // This loads the state machines, which --help does not need.
+      const { adoptMachineLog } = await import('../../embed/restored.js');
+      const isAdopted =
+        log === machineLogName && (await adoptMachineLog({ data, id, clusterName }));
       await printLines(
         ...(json
           ? salvaged.map((each) => JSON.stringify(each))
-          : [...salvaged.map(salvagedLine), ...nextSteps(salvaged, options)]),
+          : [...salvaged.map(salvagedLine), ...(isAdopted ? [] : nextSteps(salvaged, options))]),
       );
       if (omitted.length === 0) return;
       const message = `the new cluster in ${data} can start, but lacks the shards ${omitted.join(', ')}; follow the warnings above, or continue without them`;

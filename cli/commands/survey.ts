@@ -3,6 +3,7 @@ import { Command } from 'commander';
 import { access } from 'node:fs/promises';
 import type { VerifyReport } from '../../index.js';
 import { LogLogError } from '../../proto/errors.js';
+import { machineLogName } from '../../proto/machine-log.js';
 import { selectLog, systemDisk, whileLocked } from '../../server/index.js';
 import type { JsonOption } from '../shared/command-options.js';
 import {
@@ -12,7 +13,7 @@ import {
   timeoutOption,
   withinDeadline,
 } from '../shared/command-options.js';
-import { formatTable, printLines } from '../shared/output.js';
+import { formatTable, printLines, warn } from '../shared/output.js';
 import { logsIn } from '../shared/stored-logs.js';
 import { problemLines, verifyWithProgress } from './verify.js';
 
@@ -40,20 +41,54 @@ export function surveyCommand(): Command {
     .addHelpText('after', examples('loglog survey /var/lib/loglog /mnt/n2/loglog'))
     .action(async (directories: readonly string[], options: SurveyCommandOptions) => {
       for (const directory of directories) await access(directory);
-      const surveyed = await withinDeadline(options.timeout, async (signal) => {
+      const [surveyed, machines] = await withinDeadline(options.timeout, async (signal) => {
         const found: Surveyed[] = [];
         for (const directory of directories) {
           found.push({ directory, ...(await verifyLog(directory, options.log, signal)) });
         }
-        return found;
+        return [
+          found,
+          options.log === undefined ? await surveyMachineLogs(directories, signal) : [],
+        ] as const;
       });
-      const furthest = furthestOf(surveyed);
+      const furthest = furthestOfBoth(surveyed, machines);
       await printLines(
         ...(options.json
           ? surveyed.map((each) => JSON.stringify({ ...each, furthest: furthest.includes(each) }))
           : surveyLines(surveyed, furthest)),
       );
     });
+}
+
+async function surveyMachineLogs(
+  directories: readonly string[],
+  signal: AbortSignal,
+): Promise<Surveyed[]> {
+  const found: Surveyed[] = [];
+  for (const directory of directories) {
+    const copies = (await logsIn(directory)).filter(({ name }) => name === machineLogName);
+    const { key } = copies.find(({ isRegistered }) => isRegistered) ?? {};
+    if (key !== undefined) found.push({ directory, ...(await verifyLog(directory, key, signal)) });
+  }
+  return found;
+}
+
+/** A recovery keeps both the default log and the reserved log of one node. A default log without entries has nothing to lose. */
+function furthestOfBoth(defaults: readonly Surveyed[], machines: readonly Surveyed[]): Surveyed[] {
+  const furthest = furthestOf(defaults);
+  const best = furthestOf(machines).map(({ directory }) => directory);
+  const isBest = ({ directory }: Surveyed): boolean => best.includes(directory);
+  if (furthest.some(isBest)) return furthest.filter(isBest);
+  if (machines.length === 0) return furthest;
+  const intact = defaults.filter((log) => log.ok && isBest(log));
+  if (intact.length > 0 && furthest.every(({ entries }) => entries === 0))
+    return furthestOf(intact);
+  const verdict = best.length === 0 ? 'intact nowhere' : `furthest in ${best.join(' and ')}`;
+  warn(
+    `log ${machineLogName}, which has the streams, keys, jobs and state machines, is ${verdict}; compare with --log ${machineLogName}, ` +
+      'and recover the node whose data matters more',
+  );
+  return furthest;
 }
 
 async function verifyLog(

@@ -84,7 +84,7 @@ async function verifySelected(
     await printLines(...(json ? jsonLines(verified) : textLines(verified)));
     if (verified.error !== undefined) failed.push(verified);
     if (verified.unchecked.length > 0)
-      warn(`named logs on other nodes were not verified: ${verified.unchecked.join(', ')}`);
+      warn(`logs on other nodes were not verified: ${verified.unchecked.join(', ')}`);
   }
   checkIntact(failed);
 }

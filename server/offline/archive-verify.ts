@@ -1,7 +1,6 @@
 /** Downloads and checks every object that a restore or a reader can need. It writes nothing. */
 import { LogLogError } from '../../proto/errors.js';
 import type { BackupManifest } from '../log/backup-manifest.js';
-import type { Catalogue } from '../log/catalogue.js';
 import type { LogState } from '../log/log-state.js';
 import { coverageOf, describeMissing, fullCoverage } from '../log/machine-coverage.js';
 import type { Place } from '../log/scan.js';
@@ -46,7 +45,12 @@ export async function examineArchive(
   for (const log of logs) {
     const verification = new ArchiveVerification(log, onBytes);
     const report = await verification.run(notes);
-    examined.push({ report, catalogue: verification.catalogue });
+    const { state } = verification;
+    examined.push({
+      report,
+      catalogue: state?.catalogue ?? [],
+      state: report.ok ? state : undefined,
+    });
   }
   return examined;
 }
@@ -71,8 +75,8 @@ class ArchiveVerification {
   }
 
   /** After `run`: the last one that could be read. */
-  get catalogue(): Catalogue {
-    return this.#state?.catalogue ?? [];
+  get state(): LogState | undefined {
+    return this.#state;
   }
 
   async run(notes: readonly string[]): Promise<VerifyReport> {

@@ -8,16 +8,18 @@ import type { OpenStore } from '../archive/object-store.js';
 import { checkMigrated } from '../identity/migration-state.js';
 import { loadManifest } from '../log/backup-manifest.js';
 import type { Catalogue, LogIdentity } from '../log/catalogue.js';
+import { hasSegments } from '../log/log-directory.js';
 import type { LogState } from '../log/log-state.js';
 import type { RestoreOptions } from './archive-restore.js';
 import { restoreArchive } from './archive-restore.js';
 import type { ArchiveSource } from './archive-source.js';
 import { examineArchive } from './archive-verify.js';
+import { ArchivedLog } from './archived-log.js';
 import { restoreBackup } from './backup.js';
 import type { LineageEnvironment } from './lineage.js';
 import { lineageToRestore } from './named-lineages.js';
 import type { StoredLog } from './named-logs.js';
-import { enclosingBackup, namedLogsRoot } from './backup-replacement.js';
+import { currentBackup, enclosingBackup, namedLogsRoot } from './backup-replacement.js';
 import { logsInArchive, logsInDirectory, whileLocked } from './named-logs.js';
 import type { OfflineEnvironment } from './offline-log.js';
 import type { RestoreResult } from './restore-progress.js';
@@ -55,6 +57,8 @@ export interface LogSource {
   canonical(): string;
   /** Includes deleted logs, and those that are newer than the catalogue in the source. */
   namedLogs(environment: SourceEnvironment): Promise<StoredLog[]>;
+  /** False until the first upload or backup has written something that can be restored. */
+  hasBegun(environment: SourceEnvironment): Promise<boolean>;
   /** What to do about a named log that the source lacks. */
   remedyForMissing(name: string): string;
   /** Runs work on a named log while no node can change it. */
@@ -88,6 +92,10 @@ function archiveAt(url: string): LogSource {
   return {
     canonical: () => parseArchiveUrl(url).url,
     namedLogs: (environment) => withArchive(environment, url, logsInArchive),
+    hasBegun: async (environment) =>
+      (await withArchive(environment, url, (archive) => ArchivedLog.list(archive))).some(
+        ({ hasManifest }) => hasManifest,
+      ),
     remedyForMissing: (name) =>
       `if the cluster is running, check 'loglog status --log ${name}'; otherwise use another copy`,
     whileUnchanged: (_, work) => work(),
@@ -116,6 +124,7 @@ function directoryAt(location: string): LogSource {
       const backup = (await enclosingBackup(disk, location)) ?? location;
       return logsInDirectory(disk, await namedLogsRoot(disk, backup));
     },
+    hasBegun: async ({ disk }) => hasSegments(disk, await currentBackup(disk, location)),
     remedyForMissing: () =>
       "use another copy, or run 'loglog backup' with a client that may read that log",
     whileUnchanged: ({ disk }, work) => whileLocked(disk, location, work),

@@ -89,7 +89,7 @@ export function selectLog(logs: readonly StoredLog[], wanted: string, source: st
   const found = logs.filter(({ name, key }) => name === wanted || key === wanted);
   const [only] = found;
   if (only === undefined) {
-    const others = logs.map(({ name }) => name).join(', ') || 'no named logs';
+    const others = logs.map(({ name }) => name).join(', ') || 'only the default log';
     throw new LogLogError('UNKNOWN_LOG', `${source} has no log ${wanted}; it has ${others}`);
   }
   if (found.length === 1) return only;

@@ -1,6 +1,12 @@
 /** What `loglog recover` finds before it changes anything: the state of a log, and which named logs have lost their quorum. */
+import { LogLogError } from '../../proto/errors.js';
+import { machineLogName } from '../../proto/machine-log.js';
 import type { ArchivedLineage } from '../archive/object-names.js';
+import { hasIdentity } from '../identity/identity.js';
 import type { Catalogue } from '../log/catalogue.js';
+import { findByName } from '../log/catalogue.js';
+import type { Role } from '../log/role.js';
+import { hasLeavingMachines } from '../log/role.js';
 import type { NodeId } from '../raft/types.js';
 import { logToRecover, ownIdentity } from './lineage.js';
 import type { ReplicaRecoverOptions, StoredLog } from './named-logs.js';
@@ -13,6 +19,11 @@ export interface RecoverableLog extends ArchivedLineage {
   readonly archiveUrl: string | undefined;
   readonly voters: readonly NodeId[];
   readonly catalogue: Catalogue;
+  readonly role: Role | null;
+  /** Whether it still has the state of machines that a migration moves to another log. */
+  readonly hasMachines: boolean;
+  /** Whether it has records or entries. */
+  readonly hasData: boolean;
 }
 
 export interface RecoveryPlan {
@@ -44,12 +55,60 @@ export async function inspectForRecovery(
     archiveUrl: archive?.url,
     voters: settledVoters,
     catalogue,
+    role: state.role,
+    hasMachines: hasLeavingMachines(state),
+    hasData: state.dataEnd > 0,
   };
 }
 
 /**
+ * Returns the replica of the reserved log to recover. That log has the voters of the default log, and so has lost its quorum too.
+ * Throws if this node cannot keep the machines, unless that is accepted. The caller holds the lock on the data directory.
+ */
+export async function machineLogToRecover(
+  environment: OfflineEnvironment,
+  root: RecoverableLog,
+  replicas: readonly StoredLog[],
+  options: ReplicaRecoverOptions,
+): Promise<StoredLog | undefined> {
+  const record = findByName(root.catalogue, machineLogName);
+  const copies = replicas.filter(({ name }) => name === machineLogName);
+  // The replica can be newer than this node's copy of the catalogue, and an interrupted recovery has given it a new key.
+  const replica =
+    copies.find(({ key }) => key === record?.key) ??
+    copies.find(({ isRegistered }) => isRegistered) ??
+    copies[0];
+  // Then nothing is lost with a replica that was still being copied, or has never been served.
+  const isDispensable = root.hasMachines || record === undefined || record.state === 'creating';
+  let problem = new LogLogError('OFFSET_TRIMMED', `node ${options.id} has no complete replica`);
+  if (replica !== undefined && (await hasIdentity(environment.disk, replica.location))) {
+    const inspected = await inspectForRecovery(environment, replica.location, {
+      ...options,
+      acceptPartial: true,
+    }).catch((error: unknown) => {
+      if (!(error instanceof LogLogError) || error.code !== 'DATA_CORRUPT') throw error;
+      problem = error;
+    });
+    const isUnused = inspected?.role === null && !inspected.hasData && inspected.endOffset > 0;
+    if (
+      inspected?.role?.holds === 'machines' ||
+      (isUnused && !isDispensable && root.role === null)
+    ) {
+      await inspectForRecovery(environment, replica.location, options);
+      return replica;
+    }
+  }
+  if ((isDispensable && problem.code !== 'DATA_CORRUPT') || options.acceptPartial === true)
+    return undefined;
+  const message =
+    `cannot recover log ${machineLogName}, which has the streams, keys, jobs and state machines: ${problem.message}; nothing was ` +
+    `changed; recover another node, or add --log _default and then restore or salvage with --log ${machineLogName}; to give them up, add --accept-partial`;
+  throw new LogLogError(problem.code, message, { cause: problem });
+}
+
+/**
  * The operator confirms that a majority of the voters is lost, but not which. So only a log on exactly those nodes is known
- * to have lost its quorum too. A log that is only on this node needs no recovery.
+ * to have lost its quorum too. A log that is only on this node needs no recovery. The reserved log is not part of the plan.
  */
 export function planRecovery(
   id: NodeId,
@@ -59,6 +118,7 @@ export function planRecovery(
   const lost: StoredLog[] = [];
   const others: string[] = [];
   for (const { name, key, holders } of logsInCatalogue(catalogue)) {
+    if (name === machineLogName) continue;
     const copies = replicas.filter((replica) => replica.name === name);
     const own = copies.find((replica) => replica.key === key);
     if (own !== undefined && isSameSet(holders, [id])) continue;
@@ -73,6 +133,7 @@ export function planRecovery(
   const unlisted = replicas.filter(
     ({ name, key, isRegistered }) =>
       isRegistered &&
+      name !== machineLogName &&
       !catalogue.some((record) => record.key === key) &&
       !lost.some((log) => log.name === name),
   );

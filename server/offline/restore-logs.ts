@@ -1,13 +1,17 @@
 /** `loglog restore` for the default log, one named log or all logs of an archive or a backup. */
+import { isUrl } from '../../common/parse/archive-url.js';
 import { LogLogError } from '../../proto/errors.js';
+import { isMachineLog, machineLogName, machineLogOf } from '../../proto/machine-log.js';
 import type { Disk } from '../disk/disk.js';
 import { HardState } from '../identity/hard-state.js';
 import { hasIdentityOf, restoringIdentity } from '../identity/migration-state.js';
 import { loadIdentity } from '../identity/identity.js';
+import { loadManifest } from '../log/backup-manifest.js';
 import { loadBase } from '../log/base.js';
-import type { Catalogue, LogIdentity } from '../log/catalogue.js';
+import type { Catalogue, LogIdentity, LogRecord } from '../log/catalogue.js';
 import type { LogState } from '../log/log-state.js';
 import { coverageOf, describeMissing } from '../log/machine-coverage.js';
+import { hasLeavingMachines } from '../log/role.js';
 import { latestState } from './archive-restore.js';
 import { chooseLineage } from './archived-lineages.js';
 import { membersIn } from './backup-origin.js';
@@ -21,6 +25,7 @@ import type {
 } from './log-sources.js';
 import { missingLogReason, sourceAt, storedLogs, untracked, withArchive } from './log-sources.js';
 import { otherOwnerOf } from './log-owners.js';
+import { endsBeforeRole, endsBeforeRoleError, readStoppedLog } from './machine-logs.js';
 import type { StoredLog } from './named-logs.js';
 import {
   checkReplicaOwners,
@@ -33,6 +38,7 @@ import {
 } from './named-logs.js';
 import type { RestoreProgress, RestoreResult } from './restore-progress.js';
 import { loadProgress, removeProgress, saveProgress } from './restore-progress.js';
+import { defaultLogIdIn } from './seeded-replicas.js';
 
 export type { RestoreResult };
 
@@ -84,7 +90,17 @@ export async function restoreNamedLog(
   await disk.makeDirectory(data, 'private');
   await whileLocked(disk, data, async () => {
     await checkReplicaTarget(disk, data, name, request);
-    await addReplica(environment, log, data, observer, request);
+    // A node adopts only the reserved log that has the ID of its default log.
+    const clusterId = name === machineLogName ? await defaultLogIdIn(disk, data) : undefined;
+    const manifest = isUrl(source) ? undefined : await loadManifest(disk, log.location);
+    if (clusterId !== undefined && clusterId !== (manifest?.clusterId ?? clusterId)) {
+      const reason = `${log.location} belongs to another cluster than the node in ${data}; restore all logs into an empty directory`;
+      throw new LogLogError('WRONG_CLUSTER', reason);
+    }
+    await addReplica(environment, log, data, observer, {
+      ...request,
+      ...(clusterId && { clusterId }),
+    });
   });
 }
 
@@ -124,13 +140,23 @@ export async function restoreAll(
       completesUpgrade: true,
       async beforeCompletion(state, restored) {
         const { catalogue, lastTerm } = state;
+        checkHoldsEntries(source, state);
         if (request.namedLogs === 'unless-remote') await checkHeldReplica(disk, request, state);
         if (request.namedLogs === 'none') {
           omitted = logsInCatalogue(catalogue).map(({ name }) => name);
           return removeProgress(disk, data);
         }
         const earlierKeys = earlier?.earlierKeys ?? (await unregisteredKeys(disk, data));
-        const progress = { command, untilMs, earlierKeys, restored, lastTerm, catalogue };
+        const hasMachines = hasLeavingMachines(state);
+        const progress = {
+          command,
+          untilMs,
+          earlierKeys,
+          restored,
+          lastTerm,
+          catalogue,
+          hasMachines,
+        };
         await saveProgress(disk, data, progress);
         omitted = await restoreRest(progress);
       },
@@ -143,12 +169,19 @@ export async function restoreAll(
   return outcome;
 }
 
+function checkHoldsEntries(source: string, { role }: LogState): void {
+  if (role?.holds !== 'machines') return;
+  const reason = `${source} holds state machines, so it cannot become a default log; give the top of the backup or archive, and select it with --log NAME`;
+  throw new LogLogError('CONFIG_INVALID', reason);
+}
+
+/** Every member has the reserved log, which therefore says nothing about the others. */
 async function checkHeldReplica(
   disk: Disk,
   { id, source }: RestoreRequest,
   state: LogState,
 ): Promise<void> {
-  const logs = logsInCatalogue(state.catalogue);
+  const logs = logsInCatalogue(state.catalogue).filter(({ name }) => name !== machineLogName);
   const wasMember = (await membersIn(disk, source, state)).includes(id);
   if (!wasMember || logs.length === 0 || logs.some(({ holders }) => holders.includes(id))) return;
   const reason = `node ${id} had no replica of a named log, so other nodes may have newer ones; to keep those, repeat the command with --log _default; to replace them, repeat it with --all`;
@@ -156,7 +189,7 @@ async function checkHeldReplica(
 }
 
 function newerLogsWarning(source: string, enclosing: string): string {
-  return `${source} has only the default log; named logs and sharded streams are restored from ${enclosing}, as of its last run`;
+  return `${source} has only the default log; all others are restored from ${enclosing}, as of its last run`;
 }
 
 function commandOf({ source, lineage, until, untilText }: RestoreRequest): string {
@@ -233,15 +266,21 @@ class NamedLogsRestore {
         catalogue.findLast((each) => each.name === name)?.state !== 'deleted',
     );
     const failed: string[] = [];
-    for (const name of new Set([...required, ...later].map((log) => log.name))) {
+    const names = new Set([...required, ...later].map((log) => log.name));
+    // What a machine log may lack depends on the log that its machines came from.
+    for (const name of [...names].toSorted(
+      (a, b) => Number(isMachineLog(a)) - Number(isMachineLog(b)),
+    )) {
       try {
         if (this.#keeps(present.filter((replica) => replica.name === name))) continue;
         const record = catalogue.findLast((each) => each.name === name);
-        if (record !== undefined && !stored.some((log) => log.name === name))
-          throw new LogLogError('UNKNOWN_LOG', missingLogReason(source, name));
-        const log = selectLog(stored, name, source);
-        if (record === undefined && (await this.#isOfOtherCluster(log))) continue;
-        await this.#restore(log, record?.identity ?? null);
+        const isStored = stored.some((log) => log.name === name);
+        const log = isStored ? selectLog(stored, name, source) : undefined;
+        if (log !== undefined && record === undefined && (await this.#isOfOtherCluster(log)))
+          continue;
+        if (await this.#canMigrateTo(name)) await this.#restoreMigrated(name, log, record);
+        else if (log !== undefined) await this.#restore(log, record?.identity ?? null);
+        else throw new LogLogError('UNKNOWN_LOG', missingLogReason(source, name));
       } catch (error) {
         failed.push(name);
         this.#observer.onFailure?.({ log: name, error });
@@ -274,10 +313,57 @@ class NamedLogsRestore {
     return owner !== undefined;
   }
 
-  async #restore(log: StoredLog, identity: LogIdentity | null): Promise<void> {
+  /** Whether this is a machine log, and the restored log that it belongs to still has the state of its machines. */
+  async #canMigrateTo(name: string): Promise<boolean> {
+    if (name === machineLogName) return this.#progress.hasMachines === true;
+    if (!isMachineLog(name)) return false;
+    const replicas = await storedReplicas(this.#environment.disk, this.#request.data);
+    const origin = replicas.find((replica) => machineLogOf(replica.name) === name);
+    const log = origin && (await readStoppedLog(this.#environment, origin.location));
+    return log !== undefined && hasLeavingMachines(log.state);
+  }
+
+  /** The source may have been written before it had all of the new log. A copy that is damaged instead fails as usual. */
+  async #restoreMigrated(
+    name: string,
+    log: StoredLog | undefined,
+    record: LogRecord | undefined,
+  ): Promise<void> {
+    const { restored } = this.#progress;
+    const unusable = new Error('the copy does not continue the restored log');
+    const check = async ({ role }: LogState): Promise<void> => {
+      const copied = role?.holds === 'machines' ? role.copied : undefined;
+      // Without a record, the copy can be that of a later restore of the same log.
+      const isUnlisted =
+        name === machineLogName && record === undefined && 'sourceLineage' in restored;
+      if (copied === undefined || (isUnlisted && copied.sourceLineage !== restored.sourceLineage))
+        throw unusable;
+    };
+    try {
+      if (log !== undefined && (await sourceAt(log.location).hasBegun(this.#environment)))
+        return await this.#restore(log, record?.identity ?? null, check);
+    } catch (error) {
+      if (error !== unusable) throw error;
+    }
+    this.#observer.onWarning?.(
+      `${this.#request.source} has no complete copy of log ${name} for this history; the state machines are restored as of the upgrade, and migrated again`,
+    );
+  }
+
+  async #restore(
+    log: StoredLog,
+    identity: LogIdentity | null,
+    beforeCompletion?: (state: LogState) => Promise<void>,
+  ): Promise<void> {
     const { id, clusterName, data, until } = this.#request;
     const selection = identity === null ? {} : await this.#select(log, identity);
-    const options = { id, clusterName, ...(until && { until }), ...selection };
+    const options = {
+      id,
+      clusterName,
+      ...(until && { until }),
+      ...selection,
+      ...(beforeCompletion && { beforeCompletion }),
+    };
     await addReplica(this.#environment, log, data, this.#observer, options);
   }
 
@@ -314,10 +400,14 @@ async function addReplica(
   log: StoredLog,
   data: string,
   observer: RestoreObserver,
-  options: LogOptions,
+  options: SourceRestoreOptions,
 ): Promise<void> {
+  const beforeCompletion = async (state: LogState, result: RestoreResult): Promise<void> => {
+    await options.beforeCompletion?.(state, result);
+    if (endsBeforeRole(log.name, state)) throw endsBeforeRoleError(log.name, log.location);
+  };
   const restored = await restoreReplica(environment, data, log.name, (directory) =>
-    restoreLog(environment, log.location, directory, observer, options),
+    restoreLog(environment, log.location, directory, observer, { ...options, beforeCompletion }),
   );
   await observer.onRestored?.(log, restored);
 }

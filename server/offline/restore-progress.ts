@@ -21,6 +21,8 @@ export interface RestoreProgress {
   readonly restored: RestoreResult;
   readonly lastTerm: number;
   readonly catalogue: Catalogue;
+  /** Whether it still has the state of the machines, so that a migration can create the reserved log again. */
+  readonly hasMachines?: boolean;
 }
 
 const fileName = 'restore.unfinished';

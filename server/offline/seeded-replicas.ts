@@ -1,24 +1,28 @@
 /** Gives a named log that has lost its replicas a new one, seeded from the stores of its state machines. */
-import { LogLogError } from '../../proto/errors.js';
+import { assert, LogLogError } from '../../proto/errors.js';
+import { isMachineLog, machineLogName } from '../../proto/machine-log.js';
 import type { Disk } from '../disk/disk.js';
-import { loadIdentity } from '../identity/identity.js';
+import { firstVersionOf, loadIdentity } from '../identity/identity.js';
 import { replicasIn, saveLabel } from '../identity/replica-label.js';
 import type { Catalogue } from '../log/catalogue.js';
 import { findRecord, isLive } from '../log/catalogue.js';
-import { peerVersions } from '../raft/types.js';
+import { hasLeavingMachines } from '../log/role.js';
 import type { LineageEnvironment, StorePosition } from './lineage.js';
 import { isAheadOf, ownIdentity } from './lineage.js';
+import { endsBeforeRole } from './machine-logs.js';
 import type { NodeNames, StoredLog } from './named-logs.js';
 import { restoreReplica, storedReplicas } from './named-logs.js';
 import { OfflineLog } from './offline-log.js';
 import type { Seed, SeededFormat } from './seeded-log.js';
-import { writeSeededLog } from './seeded-log.js';
-import { verifyDirectory } from './verify-directory.js';
+import { drawLogId, writeSeededLog } from './seeded-log.js';
+import { examineDirectory } from './verify-directory.js';
 
 /** The data directory that receives the replicas. The caller holds its lock. */
 export interface SeedTarget extends SeededFormat {
   readonly data: string;
   readonly catalogue: Catalogue;
+  /** The ID that its reserved log must have. Absent until the machines have left the default log. */
+  readonly machineLogId?: string;
 }
 
 export interface UsableReplica extends StoredLog {
@@ -49,19 +53,24 @@ export async function readSeedTarget(
     throw new LogLogError(error.code, message, { cause: error });
   });
   const { catalogue, memberships } = log.store.tip;
+  const machines = !hasLeavingMachines(log.store.tip) && { machineLogId: identity.clusterId };
   await log.close();
-  const version = memberships.at(-1)?.version ?? peerVersions.min;
-  return { data, id, clusterName, segmentBytesMax: identity.segmentBytesMax, version, catalogue };
+  const version = memberships.at(-1)?.version ?? firstVersionOf(identity);
+  const { segmentBytesMax } = identity;
+  return { data, id, clusterName, segmentBytesMax, version, catalogue, ...machines };
 }
 
-/** The names of the logs in the catalogue and in the labels of a data directory, by log id. */
+/** The names of the logs in the catalogue and in the labels of a data directory, by log id. A machine log shares its id with the log that its machines have left, and takes precedence. */
 export async function logNamesIn(
   disk: Disk,
   data: string,
   catalogue: Catalogue = [],
 ): Promise<Map<string, string>> {
   const labelled = (await replicasIn(disk, data)).flatMap(({ label }) => label?.record ?? []);
-  const records = [...labelled, ...catalogue].filter(isLive);
+  const records = [...labelled, ...catalogue]
+    .filter(isLive)
+    .filter(({ name, state }) => !isMachineLog(name) || state !== 'creating')
+    .toSorted((a, b) => Number(isMachineLog(a.name)) - Number(isMachineLog(b.name)));
   return new Map(
     records.flatMap(({ identity, name }) => (identity ? [[identity.clusterId, name]] : [])),
   );
@@ -81,14 +90,12 @@ export async function findUsableReplica(
   const waiting = replicas.find(({ isRegistered }) => !isRegistered);
   if (waiting !== undefined) return { ...waiting, logId: null };
   for (const replica of replicas) {
-    const {
-      ok,
-      clusterId: logId,
-      lineage,
-      endOffset,
-    } = await verifyDirectory(disk, replica.location);
+    const { report, state } = await examineDirectory(disk, replica.location);
+    const { ok, clusterId: logId, lineage, endOffset } = report;
     if (!ok || lineage === null || endOffset === 0) continue;
-    if (!stores.some((store) => store.logId === logId && isAheadOf(store, endOffset, lineage)))
+    if (state !== undefined && endsBeforeRole(name, state)) continue;
+    const end = { endOffset, role: state?.role ?? null };
+    if (!stores.some((store) => store.logId === logId && isAheadOf(store, end, lineage)))
       return { ...replica, logId };
   }
   return undefined;
@@ -101,9 +108,11 @@ export async function addSeededReplica(
   name: string,
   seeds: readonly Seed[],
 ): Promise<void> {
+  const clusterId = name === machineLogName ? target.machineLogId : drawLogId(environment);
+  assert(clusterId !== undefined, 'only a migrated node has a reserved log');
   await restoreReplica(environment, target.data, name, async (directory) => {
     await environment.disk.makeDirectory(directory);
-    await writeSeededLog(environment, directory, target, seeds);
+    await writeSeededLog(environment, directory, { ...target, clusterId }, seeds);
     return {};
   });
   await retireForeignReplicas(environment.disk, target, name);

@@ -101,6 +101,8 @@ export interface Examined {
   readonly report: VerifyReport;
   /** May be outdated if the report has problems. */
   readonly catalogue: Catalogue;
+  /** The state at the end of an intact log. */
+  readonly state: LogState | undefined;
 }
 
 export type OnProgress = (doneBytes: number, totalBytes: number) => void;
@@ -132,13 +134,14 @@ export async function examineDirectory(
     const examine = async (log: string): Promise<Examined & { readonly isCatchingUp: boolean }> => {
       const verification = new Verification(disk, current, log, onProgress, signal);
       const report = await verification.run();
-      return { report, catalogue: verification.catalogue, isCatchingUp: verification.isCatchingUp };
+      const { catalogue, state } = verification;
+      return { report, catalogue, state, isCatchingUp: verification.isCatchingUp };
     };
     if (!(await hasSegments(disk, previousIn(current)))) return await examine(current);
     const newer = (await hasSegments(disk, current)) ? await examine(current) : undefined;
     if (newer?.isCatchingUp === false) return newer;
-    const { report, catalogue } = await examine(previousIn(current));
-    return { report: { ...report, notes: [previousNote, ...report.notes] }, catalogue };
+    const { report, catalogue, state } = await examine(previousIn(current));
+    return { report: { ...report, notes: [previousNote, ...report.notes] }, catalogue, state };
   } finally {
     await lock.release();
   }
@@ -156,6 +159,8 @@ interface CheckedLog {
 
 class Verification {
   catalogue: Catalogue = [];
+  /** Set by `run` if the log is intact. */
+  state: LogState | undefined;
   /** Whether the log is intact, but lacks snapshots that the node had yet to copy. */
   isCatchingUp = false;
   readonly #disk: Disk;
@@ -356,6 +361,7 @@ class Verification {
   #checkMachines(start: number, isBackup: boolean): Coverage {
     const state = this.#state;
     if (state === undefined || this.#problems.length > 0) return fullCoverage;
+    this.state = state;
     this.isCatchingUp = isCatchingUp(state, start);
     const coverage = isBackup ? coverageOf(state, start) : nodeCoverageOf(state, start);
     for (const reason of describeMissing(coverage)) this.#addProblem('log', start, reason);

@@ -5,6 +5,7 @@ import type { LogRecord } from '../log/catalogue.js';
 import { enclosingBackup } from './backup-replacement.js';
 import type { SourceEnvironment, Track } from './log-sources.js';
 import { missingLogReason, otherLog, sourceAt, storedLogs, untracked } from './log-sources.js';
+import { endsBeforeRole, endsBeforeRoleError } from './machine-logs.js';
 import type { StoredLog } from './named-logs.js';
 import { logLocation, logsInCatalogue, selectLog } from './named-logs.js';
 import type { Examined, OnProgress, VerifyReport } from './verify-directory.js';
@@ -171,7 +172,13 @@ async function verifyStored(
   const examined = await sourceAt(source).whileUnchanged(environment, () =>
     examine(environment, location, options),
   );
-  return resultOf(name, location, examined);
+  const result = resultOf(name, location, examined);
+  // An archive keeps abandoned lineages, and a node completes its replica from the others.
+  const isCut = examined.every(
+    ({ report, state }) =>
+      report.nodeId === null && state !== undefined && endsBeforeRole(name, state),
+  );
+  return isCut ? { ...result, error: endsBeforeRoleError(name, location) } : result;
 }
 
 function examine(

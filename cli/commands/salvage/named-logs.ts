@@ -1,6 +1,7 @@
-/** Salvages shards and other named logs into the data directory of a node whose default log is intact. */
+/** Salvages the reserved log, shards and other named logs into the data directory of a node whose default log is intact. */
 import { isShardName } from '../../../common/stream-names.js';
 import { LogLogError } from '../../../proto/errors.js';
+import { machineLogName } from '../../../proto/machine-log.js';
 import type { NodeNames, SeedTarget } from '../../../server/index.js';
 import {
   addSeededReplica,
@@ -31,13 +32,15 @@ export async function salvageNamedLogs(
 ): Promise<Salvaged[]> {
   const { data, defaultLogId, onWarning } = request;
   const own = stores.find(({ logId }) => logId === defaultLogId);
-  if (own !== undefined) {
+  // The new log would lack every machine whose store is not given, so the operator has to select it.
+  if (own !== undefined && request.log !== machineLogName) {
     const message =
-      `${own.path} belongs to the default log of the node in ${data}; to create a new cluster from it, use an empty ` +
-      'directory; to salvage only shards, pass their stores in streams/shards';
+      `${own.path} belongs to log ${machineLogName} of the node in ${data}; to replace that log, pass the stores of all its machines and ` +
+      `--log ${machineLogName}; to create a new cluster, use an empty directory; to salvage only shards, pass their stores in streams/shards`;
     throw new LogLogError('DIRECTORY_NOT_EMPTY', message);
   }
   const target = await readSeedTarget(environment, data, request);
+  if (request.log === machineLogName) checkReservedLog(stores, target);
   const salvaged: Salvaged[] = [];
   for (const [name, ofLog] of await byLogName(stores, target, request.log)) {
     const obstacle = await obstacleTo(name, ofLog, target);
@@ -53,6 +56,20 @@ export async function salvageNamedLogs(
     'DIRECTORY_NOT_EMPTY',
     `${data} has a usable replica of each log; see the warnings above`,
   );
+}
+
+function checkReservedLog(
+  stores: readonly StoredState[],
+  { data, machineLogId }: SeedTarget,
+): void {
+  if (machineLogId === undefined) {
+    const message = `the default log in ${data} still has the state machines, and moves them when the node starts; to create a new cluster from the stores, use an empty directory`;
+    throw new LogLogError('DIRECTORY_NOT_EMPTY', message);
+  }
+  const other = stores.find(({ logId }) => logId !== machineLogId);
+  if (other === undefined) return;
+  const message = `${other.path} is not a store of log ${machineLogName} of the node in ${data}; check --log`;
+  throw new LogLogError('CONFIG_INVALID', message);
 }
 
 async function byLogName(

@@ -1,6 +1,6 @@
 /**
- * Rebuilds lost logs from the stores of their state machines: the default log as a new cluster, and a named log as an
- * unregistered replica. Each gets a new id, so a store that was not salvaged is never rebuilt from one that was.
+ * Rebuilds lost logs from the stores of their state machines: as a new cluster, or as an unregistered replica in a node.
+ * A new cluster or named log gets a new id, so a store that was not salvaged is never rebuilt from one that was.
  */
 import { join } from 'node:path';
 import { LogLogError } from '../../../proto/errors.js';
@@ -26,7 +26,7 @@ export interface SalvageOptions {
 
 /**
  * Each path is a LevelDB directory or a SQLite database. Their content is not changed. If the directory is that of a
- * node, the stores must belong to named logs.
+ * node, the stores must belong to named logs, or to the reserved log if `log` selects it.
  */
 export async function salvage(
   paths: readonly string[],
@@ -57,7 +57,7 @@ async function salvageCluster(
   if (root === undefined && shardStores.length > 0) throw needsNode('a shard', data);
   checkStores(
     own,
-    "pass only stores of the default log, and afterwards run 'loglog salvage' for those of each named log",
+    "pass only stores of log _machines, and afterwards run 'loglog salvage' for those of each named log",
   );
   const salvaged = own.map((store) => salvagedFrom(store));
   await createSeededLog(environment, data, cluster, own.map(seedOf), async (format) => {

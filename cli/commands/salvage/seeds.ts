@@ -20,7 +20,7 @@ export interface Salvaged {
   readonly machine: string;
   /** The offset of the lost log that its state had reached. */
   readonly applied: number;
-  /** Absent for the default log. */
+  /** Absent for the reserved log of a new cluster. */
   readonly log?: string;
   /** The path of its store. Absent for a shard that was created empty. */
   readonly store?: string;

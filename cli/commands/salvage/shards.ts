@@ -46,7 +46,7 @@ export function anyPathIn({ store }: StoredState): string | undefined {
   return entry?.[0].slice(streamKey('').length);
 }
 
-/** `root` is the store of the default log, whose shards are found below it. `given` are those of other nodes. */
+/** `root` is the store of the reserved log, whose shards are found below it. `given` are those of other nodes. */
 export async function salvageShards(
   root: StoredState,
   given: readonly StoredState[],
@@ -132,7 +132,7 @@ function identify(
     else if (path === undefined) empty.set(state.logId, state.store.applied);
     else
       warn(
-        `skipping ${state.path}: its streams have no route; use a more recent store of the default log`,
+        `skipping ${state.path}: its streams have no route; use a more recent store of log _machines`,
       );
   }
   return { named, empty };
