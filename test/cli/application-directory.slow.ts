@@ -33,11 +33,6 @@ function loglog(args: string[], variables = {}, cwd = project): Promise<CommandR
   return resultOf(spawn(process.execPath, [loglogProgram, ...args], { cwd, env }));
 }
 
-/** Runs the command at the end of a warning, in another directory. */
-function follow(advice: RegExp, { stderr }: CommandResult): Promise<CommandResult> {
-  return resultOf(spawn('sh', ['-c', advice.exec(stderr)?.[1] ?? 'false']));
-}
-
 t.test('tail decodes a log of machines, and never a log of entries', async (t) => {
   const printed = async (args: string[], variables = {}): Promise<string> =>
     (await loglog(args, variables)).stdout.toString('latin1');
