@@ -6,6 +6,7 @@ import { Backoff, reasonOf, sleep } from '../common/call-scope.js';
 import type { Clock, RandomSource } from '../common/clock.js';
 import type { ErrorCode } from '../proto/errors.js';
 import { LogLogError, withOutcome } from '../proto/errors.js';
+import { machineLogName } from '../proto/machine-log.js';
 import { ownerWaitMs } from '../proto/local-relay.js';
 import type { AwakeTime } from './awake-time.js';
 
@@ -108,7 +109,7 @@ export class Attempts {
   }
 
   unavailable(cause: LogLogError): LogLogError {
-    const message = `no replica of ${this.#log ?? 'the default log'} completed the request: ${cause.message}`;
+    const message = `no replica of ${this.#log ?? machineLogName} completed the request: ${cause.message}`;
     return this.final(new LogLogError('UNAVAILABLE', message, { cause }));
   }
 }

@@ -3,12 +3,17 @@
  * they must do without it.
  */
 import type { Client } from '../client/client.js';
+import { internal } from '../client/internal.js';
 import type { Timer } from '../common/clock.js';
+import type { LogInfo } from '../proto/logs.js';
 
 /** The client retries a write that is refused for disk space, so the leader is asked about one that takes this long. */
 const checkMs = 250;
 
 const statusTimeoutMs = 1000;
+
+/** A replica reports its problem only as text. */
+const noSpace = /\b(ENOSPC|EDQUOT|disk space)\b/;
 
 export class FullLog {
   readonly #client: Client;
@@ -16,6 +21,7 @@ export class FullLog {
   #waiting = 0;
   #asking: Promise<boolean> | undefined;
 
+  /** A client of the cluster stands for the reserved log. */
   constructor(client: Client) {
     this.#client = client;
   }
@@ -49,14 +55,29 @@ export class FullLog {
 
   /** Concurrent calls share a request. Never rejects. */
   #isLeaderReadOnly(): Promise<boolean> {
-    this.#asking ??= this.#client
-      .status({ timeoutMs: statusTimeoutMs })
-      .then(
-        ({ leader, nodes }) =>
-          nodes.some((node) => node.id === leader && node.reachable && node.stalled !== undefined),
-        () => false,
-      )
+    this.#asking ??= isReadOnly(this.#client)
+      .catch(() => false)
       .finally(() => (this.#asking = undefined));
     return this.#asking;
   }
+}
+
+/** Until the reserved log is served, its creation can wait for space in the default log's catalogue, or for its own files. */
+async function isReadOnly(client: Client): Promise<boolean> {
+  const limits = { timeoutMs: statusTimeoutMs };
+  const { view, knownMachineClient } = client[internal];
+  let log = view.isMachine ? client : knownMachineClient();
+  if (log === undefined) {
+    const { machines } = await client.logs.list({ ...limits, linearizable: false });
+    log = knownMachineClient(machines);
+    if (log === undefined && machines !== undefined && lacksSpace(machines)) return true;
+  }
+  const { leader, nodes } = await (log ?? client).status(limits);
+  return nodes.some((node) => node.id === leader && node.reachable && node.stalled !== undefined);
+}
+
+/** Whether too many replicas lack disk space for the others to form a quorum. */
+function lacksSpace({ replicas }: LogInfo): boolean {
+  const full = replicas.filter(({ problem }) => problem !== undefined && noSpace.test(problem));
+  return full.length > 0 && 2 * full.length >= replicas.length;
 }

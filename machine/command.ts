@@ -65,8 +65,8 @@ export interface Sent {
 }
 
 /**
- * What an entry of another writer means to a machine: a piece of a snapshot, a change (a command, or an entry of the
- * application), or neither.
+ * What an entry of another writer means to a machine: a piece of a snapshot, a change, or neither. A log that was copied
+ * from that of an earlier release also has entries of the application. They count as changes, so that they expire.
  */
 export function foreignEntry(
   entry: Buffer,

@@ -69,7 +69,7 @@ export interface PolicyInputs {
 export class SnapshotPolicy {
   /** Set if live data lies between the snapshots, which an archive then keeps as long as that data. */
   isSparing = false;
-  /** Where the last entry of another machine or of the application ends. */
+  /** Where the last entry of another machine ends. */
   foreignEnd = 0;
   #last: LastSnapshot;
   readonly #bytesMin: number | undefined;
@@ -143,7 +143,7 @@ export class SnapshotPolicy {
     return Math.max(0, Math.min(delayMs, backoffMsMax) - elapsedMs);
   }
 
-  /** The entry has changed this machine, another one, or belongs to the application. */
+  /** The entry has changed this machine or another one. */
   changed({ offset, time }: Entry): void {
     this.#changeOffset = offset;
     if (!this.#last.changedMs) this.#last = { ...this.#last, changedMs: time.getTime() };

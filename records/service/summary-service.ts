@@ -27,7 +27,7 @@ export function summaryHandler(
   return async ({ log, right }, signal) => {
     // The node has checked the permission that the call names, on the log that it names.
     if (log !== undefined || right !== 'read')
-      throw new LogLogError('INVALID_ARGUMENT', 'the summary of jobs is a read of the default log');
+      throw new LogLogError('INVALID_ARGUMENT', 'the summary of jobs is a read, and names no log');
     const replica = await findReplica(signal);
     if (replica === undefined) return Buffer.from('null');
     // A node that is cut off must not present its old state as current.

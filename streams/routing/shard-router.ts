@@ -14,7 +14,7 @@ export class ShardRouter {
   readonly #forwarder: Forwarder;
   #hasRoutes: boolean;
 
-  /** `root` is the local gateway of the default log. If there is one, the caller keeps `routes` current. */
+  /** `root` is the local gateway of the reserved log. If there is one, the caller keeps `routes` current. */
   constructor(root: Perform | undefined, forwarder: Forwarder) {
     this.#hasRoutes = root !== undefined;
     this.#root =
@@ -30,7 +30,7 @@ export class ShardRouter {
     if (name === 'list') return (await this.#list(request as ListRequest)) as ResultOf<Name>;
     if (name === 'spellings')
       return (await this.#spellings(request as RequestOf<'spellings'>)) as ResultOf<Name>;
-    // A misdirected write is rejected only after its payload has been stored in the default log.
+    // A misdirected write is rejected only after its payload has been stored in the reserved log.
     if (!this.#hasRoutes && isWrite(name)) await this.refresh();
     for (;;) {
       const log = this.#logOf(name, request);
@@ -44,7 +44,7 @@ export class ShardRouter {
     }
   };
 
-  /** Runs an operation that names no stream on one log: a shard, or the default log if undefined. */
+  /** Runs an operation that names no stream on one log: a shard, or the reserved log if undefined. */
   on(log: string | undefined): Perform {
     if (log === undefined) return this.#root;
     return (name, request, signal) => this.#forwarder.perform(log, name, request, signal);
@@ -58,7 +58,7 @@ export class ShardRouter {
     return routes;
   }
 
-  /** Needs no quorum if this process follows the default log, but may then lack the newest routes. */
+  /** Needs no quorum if this process follows the reserved log, but may then lack the newest routes. */
   async knownRoutes(): Promise<readonly Route[]> {
     return this.#hasRoutes ? this.routes : this.refresh();
   }

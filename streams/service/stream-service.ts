@@ -1,5 +1,5 @@
 /**
- * What the HTTP handlers and the direct calls are built on. It connects the gateway of the default log, the shards on
+ * What the HTTP handlers and the direct calls are built on. It connects the gateway of the reserved log, the shards on
  * this node and the forwarding to other nodes, and has the steps that combine several operations.
  */
 import type { CallOptions } from '../../common/call-scope.js';
@@ -47,7 +47,7 @@ export interface ServiceSettings extends ShardSettings {
   readonly logger: Logger | undefined;
   /** The host that owns the streams, and closes them. By default they run on a private one. */
   readonly host?: Host | undefined;
-  /** The options of the default log's gateway. Without them, every operation is forwarded. */
+  /** The options of the reserved log's gateway. Without them, every operation is forwarded. */
   readonly root: RootOptions | undefined;
   readonly reducers?: ReadonlyMap<string, Reducer | null>;
   /** See `ThreadLimits`. */
@@ -116,7 +116,7 @@ export class StreamService {
     this.reductions = new Reductions(this.router.perform, this.clock, reducers);
   }
 
-  /** The gateway of the default log, if this thread has one and it is open. */
+  /** The gateway of the reserved log, if this thread has one and it is open. */
   get gateway(): Gateway | undefined {
     return this.#root?.gateway;
   }
@@ -138,7 +138,7 @@ export class StreamService {
   readonly #hosted: Hosted = (log) => {
     if (log === undefined) return this.#root?.perform;
     const shard = this.#shards?.get(log);
-    // Only the replica of the default log knows which shards to open.
+    // Only the replica of the reserved log knows which shards to open.
     if (shard === undefined) void this.#root?.startIfUsed();
     return shard;
   };
@@ -246,7 +246,8 @@ function reservedForSchedules(): Rejected {
 /** Any read makes a host look for the machine. An impaired one finds it by polling. Never rejects. */
 async function startOtherHosts({ client, node: own }: Host, signal: AbortSignal): Promise<void> {
   const listed = await client.logs.list({ linearizable: false, signal }).catch(() => undefined);
-  const { health } = client[internal].view;
+  const { health } = (client[internal].knownMachineClient(listed?.machines) ?? client)[internal]
+    .view;
   const others = listed
     ? hostsOf(listed, streamsService).filter((node) => node !== own && !health.avoids(node))
     : [];

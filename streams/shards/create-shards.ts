@@ -38,7 +38,7 @@ export async function createShards(
   const placement = await settledPlacement(client);
   const { clusterId } = await client.status();
   if (placement.logs.some(({ id }) => id === clusterId))
-    throw rejected('only the streams of the default log can be sharded');
+    throw rejected('streams in a named log cannot be sharded');
   checkCapacity(placement, route);
   for (const name of route.logs) {
     if (placement.logs.some((log) => log.name === name && log.state !== 'creating')) continue;
@@ -72,7 +72,7 @@ export async function deleteUnusedShard(
   const route = routes.find(({ logs }) => logs.includes(name));
   if (route !== undefined)
     throw rejected(`log ${name} stores streams under '${route.prefix}' and cannot be deleted`);
-  // After a restore of the default log, a shard can have streams and no route.
+  // After a restore of the reserved log, a shard can have streams and no route.
   const { logs } = await client.logs.list(limits);
   const isServed = logs.some(
     (log) => log.name === name && log.state !== 'creating' && log.leader !== undefined,

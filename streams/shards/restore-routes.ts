@@ -1,5 +1,5 @@
 /**
- * Adds the routes that a restored default log lacks. The name of a shard contains a hash of its prefix and of the
+ * Adds the routes that a restored reserved log lacks. The name of a shard contains a hash of its prefix and of the
  * number of shards, so the path of any one of its streams identifies the route.
  */
 import type { Client } from '../../client/client.js';

@@ -31,7 +31,7 @@ const deletedMax = 256;
 interface CreateGroup extends GroupSettings {
   readonly action: 'create';
   readonly name: string;
-  /** For a shard, the token that the default log has assigned. */
+  /** For a shard, the token that the reserved log has assigned. */
   readonly token?: string | undefined;
   readonly skipsExisting: boolean;
 }
@@ -93,7 +93,7 @@ function create({ store, id, token: own, isLimitsVersion }: GroupStep, change: C
   const existing = groupNamed(store, name);
   if (existing !== undefined) {
     checkSettings(existing, change);
-    // The default log was restored to a time before the group. The positions in this shard are still valid.
+    // The reserved log was restored to a time before the group. The positions in this shard are still valid.
     if (change.token !== undefined) writeGroup(store, name, { ...existing, token });
     return;
   }

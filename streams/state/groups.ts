@@ -1,5 +1,5 @@
 /**
- * The consumer groups of one log. The default log lists every group, and a shard those whose prefix it serves.
+ * The consumer groups of one log. The reserved log lists every group, and a shard those whose prefix it serves.
  *
  * | key                       | value                                                    |
  * | ------------------------- | -------------------------------------------------------- |
@@ -47,7 +47,7 @@ export interface GroupIdentity {
 export interface Group extends GroupSettings, GroupIdentity {
   /** One more than the offset at which this log recorded the group. */
   readonly id: number;
-  /** In the default log: while the group is being added to the shards, whether their existing data is skipped. */
+  /** In the reserved log: while the group is being added to the shards, whether their existing data is skipped. */
   readonly skipsExisting: boolean;
   /** The first path that the scan of existing streams has not reached. Absent when the scan is complete. */
   readonly scanFrom?: string | undefined;

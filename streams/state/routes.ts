@@ -1,5 +1,5 @@
 /**
- * Routes assign the streams under a prefix to other logs. They are part of the default log's state, never change, and
+ * Routes assign the streams under a prefix to other logs. They are part of the reserved log's state, never change, and
  * never cover one of its streams. So a gateway can use any route that it knows, and learns of others by a rejection.
  */
 import { createHash } from 'node:crypto';
@@ -27,7 +27,7 @@ export function routesIn(store: KeyValues): readonly Route[] {
   return store.get<Route[]>(routesKey) ?? [];
 }
 
-/** Undefined for a stream of the default log. Stored data depends on this function, so it must never change. */
+/** Undefined for a stream of the reserved log. Stored data depends on this function, so it must never change. */
 export function shardOf(routes: readonly Route[], path: string): Shard | undefined {
   if (routes.length === 0) return undefined;
   const name = canonicalName(path);

@@ -17,8 +17,10 @@ export async function enableTiering(
   log: Client,
   prepare?: (client: Client) => Promise<void>,
 ): Promise<void> {
+  // A cluster without an archive must not get the reserved log from this call.
+  await untilArchiving(log);
   const client = await log[internal].machineClient();
-  await untilArchiving(client);
+  if (client !== log) await untilArchiving(client);
   await prepare?.(client);
   // 0 is safe whatever has been packed before. The gateways advance it. A restore to a point at which the cursor had
   // gone back to 0 would ask for entries that no pack uses.

@@ -262,7 +262,7 @@ export class Lane {
           if (!hasCode(error, 'STREAM_NOT_FOUND')) this.#report(error);
           await sleep(clock, this.#backoff.next(), stopped);
         }
-        // A shard that has the group continues while the default log is unavailable.
+        // A shard that has the group continues while the reserved log is unavailable.
         const { groups } = await this.#perform('groups', {});
         const isMissing = !groups.some(({ token }) => token === group.token);
         if (this.#log !== undefined && (isMissing || cause === undefined))
