@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { Test } from 'tap';
 import type { Client } from '../../index.js';
+import { allLogs as listedLogs } from '../../proto/logs.js';
 import { untilArchived, untilEvicted } from '../server/archive/archive-processes.js';
 import { Shell } from '../cli/shell.js';
 import { until, untilCommand } from '../support/embedded-cluster.js';
@@ -42,7 +43,7 @@ export async function startSite(
 }
 
 export async function allLogs(client: Client): Promise<Client[]> {
-  const { logs } = await client.logs.list(patient);
+  const logs = listedLogs(await client.logs.list(patient));
   return [client, ...logs.map(({ name }) => client.log(name))];
 }
 

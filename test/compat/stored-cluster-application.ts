@@ -2,6 +2,7 @@
  * An application that interleaves its entries with every kind of machine in the default log, and with a machine of its
  * own in a named log.
  */
+import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import type { Queue } from 'bullmq';
 import type { Test } from 'tap';
@@ -12,7 +13,7 @@ import { all } from '../streams/simulated-streams.js';
 import { until } from '../support/embedded-cluster.js';
 import { billing, storeBillingGroup } from './billing-group.js';
 import type { Release } from './releases.js';
-import { withBullmq } from './releases.js';
+import { current, withBullmq } from './releases.js';
 import { patient } from './shop.js';
 import { appendEntry, ownEntriesOf } from './stored-cluster-entries.js';
 
@@ -60,6 +61,14 @@ function recordOffset({ offset, store }: Command): number {
   return offset;
 }
 
+/** Follows the upgrade step: the error names the log to which the machines have moved. */
+async function movedFrom(client: Client, log: string): Promise<string> {
+  const name = `${log}._machines`;
+  const opening = current.library.Machine.open(client.log(log), { name: 'balances', apply() {} });
+  await assert.rejects(opening, ({ message }: Error) => message.includes(`client.log('${name}')`));
+  return name;
+}
+
 export class MixedApplication implements AsyncDisposable {
   readonly loglog: LogLog;
   /** The number of commands that this instance's machines have applied themselves. */
@@ -98,15 +107,19 @@ export class MixedApplication implements AsyncDisposable {
     const app = new MixedApplication(loglog, queue(), close);
     for (const log of sharedLogs) {
       const name = log === '' ? 'audit' : 'balances';
-      const machine = await release.library.Machine.open(app.#log(log), {
-        name,
-        directory: join(directory, name),
-        snapshotBytes: 64 * 1024,
-        apply(command: Command) {
-          app.applyCalls++;
-          return recordOffset(command);
+      const isMoved = log !== '' && release === current;
+      const machine = await release.library.Machine.open(
+        app.#log(isMoved ? await movedFrom(loglog.client, log) : log),
+        {
+          name,
+          directory: join(directory, name),
+          snapshotBytes: 64 * 1024,
+          apply(command: Command) {
+            app.applyCalls++;
+            return recordOffset(command);
+          },
         },
-      });
+      );
       app.#machines.set(log, machine);
     }
     return app;

@@ -1,4 +1,4 @@
-/** The application's own entries in a log that also has the records of machines. Readers may return or skip those. */
+/** The application's own entries in a log that also has the records of machines. Readers of earlier releases return those too. */
 import type { Client, ReadOptions } from '../../index.js';
 import { fingerprint } from '../server/archive/archive-processes.js';
 import { patient } from './shop.js';

@@ -24,11 +24,13 @@ import { interruptFirstStart, keepNodes, planStoredNodes } from './stored-cluste
 const flags = [...streamFlags, '--retain-bytes', '128KiB'];
 const dayMs = 86_400_000;
 
-interface Mixed {
+export interface Mixed {
   readonly nodeCount: number;
   readonly contents: Contents;
   /** The fence of the lock `held`. Time without a leader does not count toward its lease, so it is still held. */
   readonly heldFence: number;
+  /** Set once `checkApplication` has finished the group `billing`. */
+  readonly isBilled?: boolean;
 }
 
 /** True once no node has the oldest pack of the default log on its disk. */
@@ -84,10 +86,10 @@ export async function storeMixed(
 }
 
 /** Without `stores`, the application's machines are rebuilt from the log. */
-async function checkApplication(
+export async function checkApplication(
   t: Test,
   { addresses }: ProcessCluster,
-  { contents, heldFence }: Mixed,
+  { contents, heldFence, isBilled = false }: Mixed,
   stores?: string,
 ): Promise<void> {
   const directory = stores ?? (await temporaryDirectory(t));
@@ -99,8 +101,12 @@ async function checkApplication(
   const held = await loglog(current, 'locks', '--json', '--cluster', addresses.join());
   t.match(JSON.parse(held), { name: 'held', holder: { fence: heldFence } });
   t.equal(await locks.request('held', { ifAvailable: true }, (lock) => lock), null);
-  t.match(await all(streams.groups.failures('billing')), [{ error: /card declined/ }]);
-  t.same(await app.finishBilling(), [', second', 'first of orders/bad']);
+  const failures = await all(streams.groups.failures('billing'));
+  if (isBilled) t.same(failures, []);
+  else {
+    t.match(failures, [{ error: /card declined/ }]);
+    t.same(await app.finishBilling(), [', second', 'first of orders/bad']);
+  }
 
   const versionMax = Math.max(...Object.values(contents.keys).map(({ version }) => version));
   const fenceMax = Math.max(heldFence, ...fences);
@@ -115,14 +121,21 @@ function archiveUrlIn(directory: string): string {
   return pathToFileURL(join(directory, 'archive')).href;
 }
 
+export function planMixed(
+  t: Test,
+  directory: string,
+  { nodeCount }: Mixed,
+): Promise<ProcessCluster> {
+  return planStoredNodes(t, directory, nodeCount, [...flags, '--archive', archiveUrlIn(directory)]);
+}
+
 export async function checkMixed(
   t: Test,
   directory: string,
   stored: Mixed,
   isInterrupted: boolean,
 ): Promise<void> {
-  const archive = ['--archive', archiveUrlIn(directory)];
-  const cluster = await planStoredNodes(t, directory, stored.nodeCount, [...flags, ...archive]);
+  const cluster = await planMixed(t, directory, stored);
   if (isInterrupted) await interruptFirstStart(cluster);
   await cluster.start();
   await checkApplication(t, cluster, stored, join(directory, 'stores'));
@@ -137,7 +150,9 @@ export async function checkMixedRestore(
   source: 'archive' | 'backup',
 ): Promise<void> {
   const url = archiveUrlIn(directory);
-  const cluster = await ProcessCluster.plan(t, 1, [...flags, '--archive', url]);
+  // The restored cluster adds a lineage to its archive.
+  const own = source === 'archive' ? url : pathToFileURL(join(directory, 'new-archive')).href;
+  const cluster = await ProcessCluster.plan(t, 1, [...flags, '--archive', own]);
   const from = source === 'archive' ? url : join(directory, 'backup');
   await restoreInto(cluster.nodes[0]?.directory ?? '', current, from);
   await cluster.start();

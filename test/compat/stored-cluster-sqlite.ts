@@ -14,7 +14,7 @@ import { keepNodes, planStoredNodes } from './stored-cluster-nodes.js';
 type Rows = string;
 
 /** The log is too short for a snapshot, so a store that is rebuilt shows in `applied`. */
-async function openPeople({ library }: Release, client: Client, directory: string) {
+export async function openPeople({ library }: Release, client: Client, directory: string) {
   const applied: string[] = [];
   const machine = await library.Machine.open(client, {
     name: 'people',
@@ -31,7 +31,7 @@ async function openPeople({ library }: Release, client: Client, directory: strin
   return { machine, applied };
 }
 
-async function rowsOf(machine: Machine<void, SqliteDatabase>): Promise<unknown[]> {
+export async function rowsOf(machine: Machine<void, SqliteDatabase>): Promise<unknown[]> {
   await machine.barrier();
   return machine.store.prepare('SELECT name, at, hex(bytes) AS hex FROM people ORDER BY at').all();
 }

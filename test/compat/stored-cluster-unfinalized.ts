@@ -7,6 +7,7 @@ import type { Client, ClusterStatus, NodeStatus } from '../../index.js';
 import { connect } from '../../index.js';
 import { peerVersions } from '../../server/raft/types.js';
 import { foundingVersion } from '../../server/raft/types.js';
+import { machineLog } from '../support/machine-log.js';
 import { ProcessCluster } from '../support/process-cluster.js';
 import type { Application } from './application.js';
 import { messagesOf, nextOffset, openApplication } from './application.js';
@@ -83,19 +84,23 @@ function spaceIn({ nodes }: ClusterStatus): NodeStatus['space'] {
 }
 
 async function checkHistoryIsKept(t: Test, client: Client, { addresses }: ProcessCluster) {
-  const status = await untilStatus(client, (each) => spaceIn(each)?.heldBy !== undefined, {
+  const machines = machineLog(client);
+  const status = await untilStatus(machines, (each) => spaceIn(each)?.heldBy !== undefined, {
     ...patient,
     what: 'a report of the space',
   });
   t.match(spaceIn(status), { reclaims: false, heldBy: /reclaiming is off/ });
   t.same(
-    status.nodes.map((node) => node.reachable && node.firstOffset),
+    (await client.status()).nodes.map((node) => node.reachable && node.firstOffset),
     [0, 0, 0],
     'no history was removed',
   );
   await loglog(current, 'reclaim', '--cluster', addresses.join());
   const reclaims = (each: ClusterStatus): boolean => spaceIn(each)?.reclaims === true;
-  await t.resolves(untilStatus(client, reclaims, { ...patient, what: 'reclaiming' }), 'on request');
+  await t.resolves(
+    untilStatus(machines, reclaims, { ...patient, what: 'reclaiming' }),
+    'on request',
+  );
 }
 
 export async function checkUnfinalized(

@@ -5,6 +5,7 @@ import { spaceIn } from '../../client/checks/log-checks.js';
 import type { LogLog } from '../../index.js';
 import { open } from '../../index.js';
 import { until } from '../support/embedded-cluster.js';
+import { machineLog } from '../support/machine-log.js';
 import { threadAtFullSize } from '../support/sizes.js';
 import { application } from '../records/application.js';
 import { addBacklog, backlogOf, nextFence } from '../records/backlog.js';
@@ -72,7 +73,8 @@ export async function checkEmbedded(
     await using loglog = await open({ ...options, ...threadAtFullSize, directory });
     const { streams } = loglog;
     t.equal((await firstOffsetOf(loglog)) > 0, isAtLeast(version, '0.4.0'), 'reclaimed history');
-    const { reclaims } = spaceIn(await loglog.client.status()) ?? {};
+    await machineLog(loglog.client).end();
+    const { reclaims } = spaceIn(await machineLog(loglog.client).status()) ?? {};
     t.equal(reclaims, isAtLeast(version, '0.4.0'), 'older data is reclaimed only on request');
     t.match(await streams.groups.list(), [{ name: 'billing', parked: 1 }, { name: 'report' }]);
     t.match(await all(streams.groups.failures('billing')), [{ error: /card declined/ }]);

@@ -78,7 +78,7 @@ for (const fixture of ['0.1.0-store', '0.1.0-last-copy']) {
     {
       await using app = await open();
       await shell.output(['streams', 'enable-tiering']);
-      for await (const { data } of app.client.read({ follow: true }))
+      for await (const { data } of app.client.log('_machines').read({ follow: true }))
         if (data.includes('"replaces":')) break;
       await app.request('POST', 'chat', ['c']);
       t.strictSame(await messagesOf(app, 'chat', offset), ['b', 'c'], 'from a saved offset');

@@ -65,7 +65,7 @@ t.test('a default open() of 0.3.0 data warns, and reclaims only on request', asy
     await until('the warning', () => warnings.length > 0);
     await sleep(reclaimerRoundsMs);
     t.same(warnings, ['disk space is not being reclaimed'], 'once, and not with keepHistory');
-    t.same(await firstOffsets(log.client), [0]);
+    t.same(await firstOffsets(log.client), [0, 0]);
   }
   await using log = await open(options);
   await log.client.reclaim();
@@ -109,7 +109,10 @@ async function checkNothingDeleted(
     return status === 0 && stdout.includes('note: reclaiming is off');
   });
   await sleep(reclaimerRoundsMs);
-  t.same(await firstOffsets(client), [0, 0, 0, 0], `${cause} deletes nothing`);
+  // The reserved log begins at the oldest snapshot, and the default log keeps what precedes that.
+  const [inDefault, inReserved = NaN, ...inNamed] = await firstOffsets(client);
+  t.same([inDefault, ...inNamed], [0, 0, 0, 0], `${cause} deletes nothing`);
+  t.ok(inReserved <= ((await client.cursor('machine/streams').position()) ?? 0));
   t.same((await shell.json('status')).problems, []);
 }
 
@@ -120,8 +123,12 @@ async function checkRestoreKeepsHistory(t: Test, shell: Shell): Promise<void> {
   await loglog(current, 'restore', backup, '--data', directory, '--id=n1', '--cluster-name=copy');
   await using node = await Node.start({ id: 'n1', clusterName: 'copy', directory, logger: quiet });
   await using copy = node.client();
-  await copy.end(patient);
-  t.equal(spaceIn(await copy.status())?.reclaims, false, 'a restore does not turn reclaiming on');
+  await copy.log('_machines').end(patient);
+  t.equal(
+    spaceIn(await copy.log('_machines').status())?.reclaims,
+    false,
+    'a restore does not turn reclaiming on',
+  );
 }
 
 t.test('a node of 0.3.0 with shards and a named log reclaims only on request', async (t) => {

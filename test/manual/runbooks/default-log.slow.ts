@@ -1,5 +1,6 @@
-/** "Restore only the default log" in docs/operations/backup-and-recovery.md, from a backup that predates the shards. */
+/** "Restore only the default log" and "Restore one log" in docs/operations/backup-and-recovery.md, from a backup that predates the shards. */
 import t from 'tap';
+import { connect } from '../../../index.js';
 import { until } from '../../support/embedded-cluster.js';
 import { Deployment } from './deployment.js';
 import { Procedure } from './procedure.js';
@@ -14,6 +15,7 @@ t.test('adoption restores the routes of sharded streams', async (t) => {
     request(path, { method: 'PUT', body, headers: { 'content-type': 'text/plain' } });
   const untilReadable = (path: string): Promise<void> =>
     until(path, async () => (await (await request(path)).text()) === path);
+  await until('the first stream', async () => (await create('plain', 'plain')).ok);
   await site.retry('loglog backup backup');
   await site.retry('loglog streams shard app/chats/ --logs 2; loglog streams shard jobs/ --logs 1');
   const paths = ['app/chats/1/a', 'jobs/1'];
@@ -30,9 +32,28 @@ t.test('adoption restores the routes of sharded streams', async (t) => {
   await site.join('n1', 'n2', 'n3');
   await restore.retry(5);
   await site.retry('test "$(loglog logs list | grep -c unregistered)" = 9');
-  await until('a stream too early', async () => (await create('jobs/1', 'too early')).ok);
-
   const adopt = restore.commands(6);
+  await site.run(adopt);
+  t.notMatch(await restore.retry(7, /^app\/chats\/1\/a\t/m), 'unregistered');
+
+  await site.stop('n1');
+  await site.run(
+    'loglog restore backup --log _machines --data n1/data --id n1 --cluster-name orders',
+  );
+  await site.start('n1');
+  // Unlike the command, the API restores no route.
+  await using client = await connect([site.node('n1').address]);
+  await until('the adoption', async () => {
+    const [replica] = (await client.logs.list()).unregistered;
+    return (
+      replica !== undefined &&
+      (await client.logs.adopt(replica.key, { replace: true })).state === 'ready'
+    );
+  });
+  await until(
+    'a stream too early',
+    async () => (await create('jobs/1', 'too early')).status === 201,
+  );
   const first = await site.attempt(adopt);
   t.match(first, { status: 6, stderr: /under 'jobs\/' are intact.* stream jobs\/1 exists; save/ });
   await untilReadable('app/chats/1/a');
@@ -51,6 +72,5 @@ t.test('adoption restores the routes of sharded streams', async (t) => {
   await request('jobs/1', { method: 'DELETE' });
   t.equal(await site.run(adopt), "restored the route of prefix 'jobs/'");
   await untilReadable('jobs/1');
-  t.notMatch(await restore.retry(7, /^app\/chats\/1\/a\t/m), 'unregistered');
-  t.same((await site.run('loglog streams list | cut -f 1')).split('\n'), paths);
+  t.same((await site.run('loglog streams list | cut -f 1')).split('\n'), [...paths, 'plain']);
 });

@@ -31,6 +31,11 @@ async function adviceOf(site: Deployment, shards: number): Promise<string[]> {
   );
 }
 
+async function removalOfNamedLogs(site: Deployment): Promise<string> {
+  const { key } = await logNamed(site, '_machines');
+  return `find n?/data/logs -mindepth 1 -maxdepth 1 ! -name ${key} -exec rm -r {} +`;
+}
+
 async function addToStock(site: Deployment, amount: string): Promise<number> {
   await using client = await connect([site.node('n1').address]);
   const options = { name: 'stock', directory: site.path('stock'), apply: add };
@@ -38,12 +43,13 @@ async function addToStock(site: Deployment, amount: string): Promise<number> {
   return await stock.submit(amount);
 }
 
-t.test('the only node loses logs/, and follows the advice of status', async (t) => {
+t.test('the only node loses its named logs, and follows the advice of status', async (t) => {
   const site = await startSharded(t, 1);
   await site.run('loglog logs create goods');
   await addToStock(site, '3');
+  const removal = await removalOfNamedLogs(site);
   await site.stop('n1');
-  await site.run('rm -r n1/data/logs');
+  await site.run(removal);
   await site.start('n1');
   const [salvage = '', advisedAdoption = ''] = await adviceOf(site, 4);
   t.match(await site.attempt(salvage), { stderr: 'DIRECTORY_IN_USE' });
@@ -117,10 +123,11 @@ t.test(
   },
 );
 
-t.test('three nodes all lose logs/', { skip: atQuickSize }, async (t) => {
+t.test('three nodes all lose their named logs', { skip: atQuickSize }, async (t) => {
   const site = await startSharded(t, 3);
+  const removal = await removalOfNamedLogs(site);
   await site.killAll();
-  await site.run('rm -r n?/data/logs');
+  await site.run(removal);
   await site.start(...site.ids);
   const [salvage = ''] = await adviceOf(site, 4);
   const oldStores = shardStoresOf(site, 'n2');

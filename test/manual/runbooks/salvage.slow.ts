@@ -13,7 +13,7 @@ import { bytesOf } from '../../simulation/space/small-cluster.js';
 import { Deployment } from './deployment.js';
 import { Procedure } from './procedure.js';
 import { savedContent } from './saved-stores.js';
-import { untilStreamsSaved } from './sharded-site.js';
+import { logNamed, untilStreamsSaved } from './sharded-site.js';
 
 const hasSqlite = await findLibrary().then(Boolean, () => false);
 
@@ -53,7 +53,7 @@ t.test('streams, shards, jobs and machines outlive their log', async (t) => {
   const backlog = await backlogOf(before.queue());
   // A store is not saved for the entries of other machines.
   let jobsEnd = Infinity;
-  for await (const { data, end } of before.loglog.client.read({ last: 100 }))
+  for await (const { data, end } of before.loglog.client.log('_machines').read({ last: 100 }))
     if (data.includes('"calls":')) jobsEnd = end;
   const old = await machines(before.loglog.client);
   await Promise.all([old.counter.submit('7'), old.people?.submit('Ada')]);
@@ -69,12 +69,13 @@ t.test('streams, shards, jobs and machines outlive their log', async (t) => {
   await stock.close();
   await Promise.all([old.counter.close(), old.people?.close(), before.close()]);
   await untilStreamsSaved(site, 'n1', paths);
+  const { key } = await logNamed(site, '_machines');
   const jobs = site.path('n1/data/jobs');
   await until('the jobs are saved', async () => (await savedContent(jobs)).applied >= jobsEnd);
   await site.killAll();
 
-  await site.run('rm "$(ls n1/data/log/*.segment | tail -n 1)"');
-  const listing = 'cd n1/data; find streams jobs log -type f | sort | xargs cksum';
+  await site.run(`rm "$(ls n1/data/logs/${key}/log/*.segment | tail -n 1)"`);
+  const listing = `cd n1/data; find streams jobs logs/${key}/log -type f | sort | xargs cksum`;
   const files = await site.run(listing);
   t.equal((await site.launch('n1').ended).how, 'exit status 1');
   t.match(site.log('n1'), 'DATA_CORRUPT');
@@ -86,7 +87,7 @@ t.test('streams, shards, jobs and machines outlive their log', async (t) => {
   const mistake = await site.attempt(salvage.commands(3).replace('/jobs', '/log'));
   t.match(mistake, { status: 2, stderr: 'is not the store of a state machine' });
   const named = await site.attempt(salvage.commands(3).replace(' --data', ' stock --data'));
-  t.match(named, { status: 2, stderr: 'pass only stores of the default log' });
+  t.match(named, { status: 2, stderr: 'pass only stores of log _machines' });
   const stores = hasSqlite ? 'counter people.db' : 'counter';
   salvage.values.set(' --data', ` ${stores} --segment-bytes 64KiB --data`);
   const output = await salvage.run(3);

@@ -1,6 +1,8 @@
 /** A deployment with sharded streams, for the procedures that salvage them. */
 import { readdirSync } from 'node:fs';
 import type { Test } from 'tap';
+import { connect } from '../../../index.js';
+import { allLogs } from '../../../proto/logs.js';
 import { shardNames, shardOf } from '../../../streams/state/routes.js';
 import { until, untilCommand } from '../../support/embedded-cluster.js';
 import { Deployment } from './deployment.js';
@@ -53,17 +55,15 @@ export function contentsOf(site: Deployment, wanted = paths, id = 'n1'): Promise
   return Promise.all(wanted.map(async (path) => (await fetch(urlOf(site, path, id))).text()));
 }
 
-/** The key and the id of a named log. */
+/** The key and the id of a named log, or of the reserved log. */
 export async function logNamed(
   site: Deployment,
   name: string,
 ): Promise<{ key: string; id: string }> {
-  const { logs } = JSON.parse(await site.run('loglog logs list --json')) as {
-    logs: { name: string; key: string; id: string }[];
-  };
-  const log = logs.find((each) => each.name === name);
-  if (log === undefined) throw new Error(`there is no log ${name}`);
-  return log;
+  await using client = await connect([site.node('n1').address]);
+  const { key, id } = allLogs(await client.logs.list()).find((each) => each.name === name) ?? {};
+  if (key === undefined || id === undefined) throw new Error(`there is no log ${name}`);
+  return { key, id };
 }
 
 export function shardStoresOf(site: Deployment, id: string): string[] {

@@ -1,5 +1,7 @@
 /** A simulated cluster with an archive, and the entries that it has acknowledged. */
 import type { Client } from '../../../client/client.js';
+import { internal } from '../../../client/internal.js';
+import { logIdOf, machineLogName } from '../../../proto/machine-log.js';
 import type { ArchiveStatus } from '../../../proto/node-status.js';
 import type { NodeOptions } from '../../../server/settings/options.js';
 import type { MemoryObjectStore } from '../../../testing/memory-object-store.js';
@@ -15,8 +17,9 @@ export const evicting = { ...archiving, retainBytes };
 
 export class ArchivedCluster {
   readonly cluster: SimulatedCluster;
-  readonly store: MemoryObjectStore;
-  readonly client: Client;
+  store: MemoryObjectStore;
+  client: Client;
+  #isInMachineLog = false;
   /** The offsets of the acknowledged entries. Clients verify the bytes by their checksums. */
   readonly offsets: number[] = [];
 
@@ -34,6 +37,14 @@ export class ArchivedCluster {
     this.cluster = new SimulatedCluster({ archiveDeleteDelayMs: deleteDelayMs, ...options });
     this.store = this.cluster.objectStore(url);
     this.client = this.cluster.client();
+  }
+
+  /** From now on, everything concerns the reserved log, where the cursors of machines are. */
+  async useMachineLog(): Promise<void> {
+    this.client = await this.run(this.client[internal].machineClient());
+    this.store = this.cluster.objectStore(`${url}/logs/${machineLogName}`);
+    this.#isInMachineLog = true;
+    await this.pass();
   }
 
   run<T>(work: Promise<T>): Promise<T> {
@@ -71,7 +82,8 @@ export class ArchivedCluster {
   async read(node?: string): Promise<number[]> {
     const client = this.cluster.client('reader');
     try {
-      const entries = await this.run(collect(client.read({ verify: true, ...(node && { node }) })));
+      const log = this.#isInMachineLog ? client.log(machineLogName) : client;
+      const entries = await this.run(collect(log.read({ verify: true, ...(node && { node }) })));
       return entries.map(({ offset }) => offset);
     } finally {
       await this.run(client.close());
@@ -84,7 +96,12 @@ export class ArchivedCluster {
 
   /** The status of the leader. */
   async status(): Promise<Partial<ArchiveStatus> & { firstOffset: number; commitOffset: number }> {
-    const { archive, firstOffset, commitOffset } = await (await this.cluster.leader()).status();
+    const leader = await this.cluster.leader();
+    const own = await leader.status();
+    const request = { clusterId: logIdOf(machineLogName, own.clusterId) };
+    const { archive, firstOffset, commitOffset } = this.#isInMachineLog
+      ? await leader.service.status(request, new AbortController().signal)
+      : own;
     return { ...archive, firstOffset, commitOffset };
   }
 

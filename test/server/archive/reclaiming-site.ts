@@ -1,10 +1,12 @@
 /** Streams with default options on a simulated cluster that reclaims space. */
 import type { Client } from '../../../client/client.js';
 import { KeyValueStore } from '../../../machine/store/key-value-store.js';
+import { machineLogName } from '../../../proto/machine-log.js';
 import type { Gateway } from '../../../streams/service/gateway.js';
 import { openGateway } from '../../../streams/service/open-gateway.js';
 import { readBytes } from '../../../streams/state/stream-page.js';
 import type { StreamRecord } from '../../../streams/state/stream-record.js';
+import { adoptMachineLog } from '../../../testing/disaster-recovery.js';
 import type { MemoryDisk } from '../../../testing/memory-disk.js';
 import { ProcessClock } from '../../../testing/process-clock.js';
 import type { ClusterOptions } from '../../../testing/simulated-cluster.js';
@@ -14,6 +16,8 @@ import { settings } from '../../streams/tiered-cluster.js';
 export class Site {
   readonly cluster: SimulatedCluster;
   readonly admin: Client;
+  /** The log that has the records of the streams. */
+  readonly log: Client;
   readonly gateway: Gateway;
   readonly #clock: ProcessClock;
 
@@ -31,6 +35,7 @@ export class Site {
     for (const [url, { objects }] of original.objectStores)
       for (const [name, bytes] of objects) cluster.objectStore(url).objects.set(name, bytes);
     cluster.node('n1').disk = disk;
+    await adoptMachineLog(cluster, cluster.node('n1'));
     await cluster.begin();
     return Site.on(cluster, Infinity);
   }
@@ -43,17 +48,20 @@ export class Site {
     const opening = openGateway(client, { ...settings, hotBytes }, machine);
     const gateway = await cluster.clock.run(opening);
     await cluster.clock.run(gateway.parts.machine.upgrade());
-    return new Site(cluster, within(cluster.client('admin')), gateway, clock);
+    const admin = cluster.client('admin');
+    return new Site(cluster, within(admin), admin.log(log ?? machineLogName), gateway, clock);
   }
 
   private constructor(
     cluster: SimulatedCluster,
     admin: Client,
+    log: Client,
     gateway: Gateway,
     clock: ProcessClock,
   ) {
     this.cluster = cluster;
     this.admin = admin;
+    this.log = log;
     this.gateway = gateway;
     this.#clock = clock;
   }
@@ -105,12 +113,13 @@ export class Site {
   }
 
   async end(): Promise<number> {
-    return (await this.run(this.admin.end())).end;
+    return (await this.run(this.log.end())).end;
   }
 
   /** The length of the log on the disk of n1. */
   async localBytes(): Promise<number> {
-    const { firstOffset, archive } = await this.run(this.cluster.node('n1').status());
-    return (await this.end()) - (archive?.localOffset ?? firstOffset);
+    const [node] = (await this.run(this.log.status())).nodes;
+    if (node?.reachable !== true) throw new Error('n1 is down');
+    return (await this.end()) - (node.archive?.localOffset ?? node.firstOffset);
   }
 }

@@ -200,6 +200,7 @@ for (const [name, isEvicted, isTrimmedLater] of [
 ] as const) {
   t.test(`retention with the cursor ${name}`, async (t) => {
     const site = await ArchivedCluster.start({ ...evicting, archiveRetainAgeMs: 20_000 });
+    if (name !== 'billing') await site.useMachineLog();
     const cursor = site.client.cursor(name);
     await site.run(cursor.save(0));
     await site.append(12, 20_000, 15_000);
@@ -224,6 +225,7 @@ t.test(
   async (t) => {
     const options = { ...evicting, archiveRetainAgeMs: 60_000 };
     const site = await ArchivedCluster.start(options);
+    await site.useMachineLog();
     await site.append(24, 20_000, 30_000);
     const cursor = site.client.cursor('machine/late');
     await site.run(cursor.save(0));
@@ -241,6 +243,7 @@ t.test(
 t.test('referenced entries cannot be trimmed, with or without an archive', async (t) => {
   for (const options of [evicting, { retainBytes }]) {
     const site = await ArchivedCluster.start(options);
+    await site.useMachineLog();
     await site.run(site.client.cursor('archive/streams').save(0));
     await site.append(20);
     await t.rejects(site.run(site.client.trim(100_000)), {

@@ -1,7 +1,7 @@
 /** The archive of a cluster that evicts superseded entries without a retention setting. */
 import t from 'tap';
-import { restoreArchive } from '../../../server/offline/archive-restore.js';
-import { verifyDefaultLog } from '../../../server/offline/verify-logs.js';
+import { restoreAll } from '../../../server/offline/restore-logs.js';
+import { verifyNamedLog } from '../../../server/offline/verify-logs.js';
 import { enableTiering } from '../../../streams/tiering/enable.js';
 import { offlineEnvironment } from '../../../testing/disaster-recovery.js';
 import { MemoryDisk } from '../../../testing/memory-disk.js';
@@ -12,11 +12,10 @@ const archive = 's3://bucket/streams';
 const node = { archive, archiveIntervalMs: 1000 };
 
 async function restored(site: Site, timeMs?: number): Promise<Site> {
-  const { clock, random } = site.cluster;
   const disk = new MemoryDisk();
   const options = { id: 'n1', clusterName, ...(timeMs !== undefined && { until: { timeMs } }) };
-  const bucket = site.cluster.objectStore(archive);
-  await site.run(restoreArchive({ disk, clock, random }, bucket, directory, options));
+  const request = { ...options, source: archive, data: directory };
+  await site.run(restoreAll(offlineEnvironment(site.cluster, disk), request));
   return Site.from(disk, site);
 }
 
@@ -37,7 +36,7 @@ for (const isTiered of [false, true]) {
     t.ok((await site.end()) > 6e6);
     t.ok((await site.localBytes()) < 200_000, 'the disk follows the live data');
     const environment = offlineEnvironment(site.cluster, new MemoryDisk());
-    t.equal((await site.run(verifyDefaultLog(environment, archive))).error, undefined);
+    t.equal((await site.run(verifyNamedLog(environment, archive, '_machines'))).error, undefined);
     for (const { timeMs, contents } of points)
       t.same(await (await restored(site, timeMs)).contents(), contents);
   });
@@ -45,7 +44,7 @@ for (const isTiered of [false, true]) {
 
 t.test('an outage of the archive holds reclaiming back until it ends', async (t) => {
   const site = await Site.start({ node, size: 3 });
-  const bucket = site.cluster.objectStore(archive);
+  const bucket = site.cluster.objectStore(`${archive}/logs/_machines`);
   await site.run(site.create('before', 'one'));
   await site.pass(3000);
   bucket.faults = { outage: 1 };

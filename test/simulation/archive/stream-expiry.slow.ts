@@ -6,6 +6,7 @@ import { sized } from '../../support/sizes.js';
 import { Site } from '../../server/archive/reclaiming-site.js';
 
 const archive = 's3://bucket/streams';
+const machinesArchive = `${archive}/logs/_machines`;
 const ageMs = 20_000;
 
 /** The delay of deletions, the intervals of uploads and cleanups, and the rounds of tiering. */
@@ -15,7 +16,7 @@ async function start(isTiered: boolean, segmentBytesMax = 2 ** 16, hotBytes = 1)
   const node = { archive, archiveIntervalMs: 1000, archiveRetainAgeMs: ageMs, segmentBytesMax };
   const site = await Site.start({ node, archiveDeleteDelayMs: 1000 }, hotBytes);
   if (isTiered) await site.run(enableTiering(site.admin));
-  const bucket = site.cluster.objectStore(archive);
+  const bucket = site.cluster.objectStore(machinesArchive);
   const objects = (): Buffer[] => [...bucket.objects.values()];
   return {
     site,
@@ -100,7 +101,7 @@ t.test('one deletion copies the live packs at most twice, and an outage not at a
 
   // A new leader knows of no expired segment until it has listed the archive.
   const packs = [...livePacks(site.gateway.store)];
-  const [node, bucket] = [site.cluster.node('n1'), site.cluster.objectStore(archive)];
+  const [node, bucket] = [site.cluster.node('n1'), site.cluster.objectStore(machinesArchive)];
   bucket.faults = { outage: 1 };
   node.kill();
   await site.run(node.start());

@@ -5,7 +5,7 @@ import type { KeyValueStore } from '../../../machine/store/key-value-store.js';
 import type { MachineName, Site } from './site.js';
 import { machineNames } from './site.js';
 
-export type LogName = 'default' | 'orders';
+export type LogName = '_machines' | 'orders';
 
 export interface Fact {
   readonly text: string;
@@ -15,7 +15,7 @@ export interface Fact {
   readonly ackedMs: number;
 }
 
-const logOf = (machine: MachineName): LogName => (machine === 'orders' ? 'orders' : 'default');
+const logOf = (machine: MachineName): LogName => (machine === 'orders' ? 'orders' : '_machines');
 
 export function contentOf(store: KeyValueStore): string {
   return JSON.stringify([...store.entries()]);
@@ -27,7 +27,7 @@ export class Facts {
   readonly #site: Site;
   #count = 0;
   /** A late acknowledgement may belong to the history before a disaster. */
-  readonly #epochs = { default: 0, orders: 0 };
+  readonly #epochs = { _machines: 0, orders: 0 };
   #timer: Timer | undefined;
 
   constructor(site: Site) {
@@ -54,7 +54,7 @@ export class Facts {
   /** Writes garbage to the log until it has been reclaimed past its present end. */
   async churn(log: LogName): Promise<void> {
     const site = this.#site;
-    const client = log === 'default' ? site.admin : site.admin.log(log);
+    const client = site.admin.log(log);
     const { end } = await site.run(client.end());
     const isReclaimed = async () => {
       const { nodes } = await client.status({ timeoutMs: 100 });
@@ -65,7 +65,7 @@ export class Facts {
     };
     for (const endMs = site.nowMs + 120_000; !(await site.run(isReclaimed()));) {
       assert.ok(site.nowMs < endMs, `the ${log} log is reclaimed`);
-      const replica = site.replicasOf(log === 'default' ? 'ledger' : 'orders')[0];
+      const replica = site.replicasOf(log === '_machines' ? 'ledger' : 'orders')[0];
       for (let i = 0; i < 4; i += 1) replica?.write(' '.repeat(60_000)).catch(() => undefined);
       await site.pass(site.nowMs < endMs - 119_400 ? 100 : 700);
     }

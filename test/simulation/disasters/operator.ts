@@ -2,11 +2,14 @@
 import assert from 'node:assert/strict';
 import { dirname } from 'node:path';
 import { furthestOf } from '../../../cli/commands/survey.js';
+import type { Disk } from '../../../server/disk/disk.js';
 import { recoverNode } from '../../../server/offline/lineage.js';
+import type { StoredLog } from '../../../server/offline/named-logs.js';
 import { recoverReplica, storedReplicas } from '../../../server/offline/named-logs.js';
+import { inspectForRecovery, machineLogToRecover } from '../../../server/offline/recovery-plan.js';
 import type { VerifyReport } from '../../../server/offline/verify-directory.js';
 import { verifyDirectory } from '../../../server/offline/verify-directory.js';
-import { offlineEnvironment } from '../../../testing/disaster-recovery.js';
+import { adoptMachineLog, offlineEnvironment } from '../../../testing/disaster-recovery.js';
 import { MemoryDisk } from '../../../testing/memory-disk.js';
 import type { SimulatedNode } from '../../../testing/simulated-cluster.js';
 import { clusterName, directory } from '../../../testing/simulated-cluster.js';
@@ -81,6 +84,10 @@ export async function wipe(site: Site, app: App, keepsNamedLogs = false): Promis
     if (site.dice.below(3) > 0) app.disks.delete(name);
 }
 
+export async function replicaOf(disk: Disk, log: LogName): Promise<StoredLog | undefined> {
+  return (await storedReplicas(disk, directory)).find(({ name }) => name === log);
+}
+
 /** `loglog survey`; undefined if it names no node. */
 export async function survey(
   site: Site,
@@ -90,8 +97,7 @@ export async function survey(
   const reports: VerifyReport[] = [];
   for (const app of apps) {
     const report = await command(site, app, async ({ disk }) => {
-      const [replica] = await storedReplicas(disk, directory);
-      const location = log === 'default' ? directory : replica?.location;
+      const location = (await replicaOf(disk, log))?.location;
       return location === undefined ? undefined : verifyDirectory(disk, location);
     });
     if (report !== undefined) reports.push(report);
@@ -100,15 +106,28 @@ export async function survey(
   return apps.find(({ name }) => name === furthest?.nodeId);
 }
 
+/** The reserved log is recovered together with the default log. */
 export async function recover(site: Site, app: App, log: LogName): Promise<void> {
   const { missingMachines } = await command(
     site,
     app,
     async (environment) => {
-      if (log === 'default') return recoverNode(environment, directory, app.name, clusterName);
-      const [replica] = await storedReplicas(environment.disk, directory);
-      assert.ok(replica);
-      return recoverReplica(environment, directory, replica, { id: app.name, clusterName });
+      const names = { id: app.name, clusterName };
+      if (log === 'orders') {
+        const replica = (await replicaOf(environment.disk, log)) ?? assert.fail();
+        return recoverReplica(environment, directory, replica, names);
+      }
+      const root = await inspectForRecovery(environment, directory, names);
+      const replicas = await storedReplicas(environment.disk, directory);
+      const replica = await machineLogToRecover(environment, root, replicas, names);
+      const recovered = await recoverReplica(
+        environment,
+        directory,
+        replica ?? assert.fail(),
+        names,
+      );
+      await recoverNode(environment, directory, app.name, clusterName);
+      return recovered;
     },
     true,
   );
@@ -117,6 +136,7 @@ export async function recover(site: Site, app: App, log: LogName): Promise<void>
 
 /** Starts the node as the only member, and adds the others, whose default logs must be gone. */
 export async function regrow(site: Site, first: App): Promise<void> {
+  await adoptMachineLog(site.cluster, nodeOf(first));
   await site.run(first.start({ peers: { [first.name]: nodeOf(first).peerAddress } }));
   site.admin = site.cluster.client('admin');
   for (const app of site.apps.filter((each) => each !== first)) {
@@ -126,7 +146,7 @@ export async function regrow(site: Site, first: App): Promise<void> {
     await site.run(site.admin.changeMembers({ type: 'add', id: app.name, address }));
   }
   const voters = site.apps.map(({ name }) => name);
-  await site.run(site.admin.changeMembers({ type: 'voters', voters }));
+  await site.run(site.admin.changeMembers({ type: 'voters', voters }, { timeoutMs: 60_000 }));
 }
 
 export async function adopt(site: Site): Promise<void> {

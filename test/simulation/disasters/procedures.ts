@@ -2,9 +2,11 @@
 import assert from 'node:assert/strict';
 import { snapshotOf } from '../../../machine/snapshots/detached-snapshot.js';
 import { KeyValueStore } from '../../../machine/store/key-value-store.js';
+import type { RestoreRequest } from '../../../server/offline/restore-logs.js';
 import { restoreAll, restoreNamedLog } from '../../../server/offline/restore-logs.js';
 import { createSeededLog } from '../../../server/offline/seeded-log.js';
 import { verifyDirectory } from '../../../server/offline/verify-directory.js';
+import { verifyWholeDirectory } from '../../../server/offline/verify-logs.js';
 import { MemoryStateDisk } from '../../../testing/memory-state-disk.js';
 import { directory } from '../../../testing/simulated-cluster.js';
 import type { Facts, LogName } from './facts.js';
@@ -16,6 +18,7 @@ import {
   nodeOf,
   recover,
   regrow,
+  replicaOf,
   survey,
   takeBackup,
   targetOn,
@@ -77,10 +80,10 @@ async function quorumLoss({ site, facts, untilDisaster }: Scene): Promise<void> 
   const survivors = new Set([lagging ?? site.dice.pick(site.apps)]);
   if (site.dice.below(3) === 0) survivors.add(site.dice.pick(site.apps));
   const kept = Math.max(...[...survivors].map((app) => held.get(app) ?? 0));
-  facts.keepOnly('default', ({ end }) => end <= kept);
-  const chosen = await survey(site, [...survivors], 'default');
+  facts.keepOnly('_machines', ({ end }) => end <= kept);
+  const chosen = await survey(site, [...survivors], '_machines');
   assert.ok(chosen, 'survey finds a complete log');
-  await recover(site, chosen, 'default');
+  await recover(site, chosen, '_machines');
   for (const app of site.apps) if (app !== chosen) await wipe(site, app);
   await regrow(site, chosen);
 }
@@ -89,13 +92,13 @@ async function fileSystemSnapshot({ site, facts, untilDisaster }: Scene): Promis
   const { lagging, held } = await untilDisaster();
   const app = lagging ?? site.dice.pick(site.apps);
   const image = nodeOf(app).disk.snapshot();
-  await facts.churn('default');
+  await facts.churn('_machines');
   endAll(site);
-  facts.keepOnly('default', ({ end }) => end <= (held.get(app) ?? 0));
+  facts.keepOnly('_machines', ({ end }) => end <= (held.get(app) ?? 0));
   for (const each of site.apps) await wipe(site, each);
   nodeOf(app).disk = nodeOf(app).disk.kill();
   nodeOf(app).disk.restore(image);
-  await recover(site, app, 'default');
+  await recover(site, app, '_machines');
   await regrow(site, app);
 }
 
@@ -105,7 +108,10 @@ async function quorumLossOfLog({ site, facts, untilDisaster }: Scene): Promise<v
   endAll(site);
   facts.keepOnly('orders', ({ end }) => end <= (held.get(survivor) ?? 0));
   for (const app of site.apps.filter((each) => each !== survivor))
-    await command(site, app, ({ disk }) => disk.removeTree(`${directory}/logs`));
+    await command(site, app, async ({ disk }) => {
+      const replica = await replicaOf(disk, 'orders');
+      if (replica !== undefined) await disk.removeTree(replica.location);
+    });
   assert.equal(await survey(site, [survivor], 'orders'), survivor, 'survey finds a complete log');
   await recover(site, survivor, 'orders');
   await site.run(Promise.all(site.apps.map((app) => app.start())));
@@ -117,47 +123,60 @@ async function afterBackup(
   { site, facts, untilDisaster }: Scene,
   logs: readonly LogName[],
 ): Promise<App> {
-  await untilDisaster(site.dice.pick(logs));
+  const struck = logs.length > 0 ? logs : (['_machines'] as const);
+  await untilDisaster(site.dice.pick(struck));
   const backupMs = site.nowMs;
   const backup = await takeBackup(site);
-  if (site.dice.below(2) === 0) await untilDisaster(site.dice.pick(logs));
+  if (site.dice.below(2) === 0) await untilDisaster(site.dice.pick(struck));
   endAll(site);
+  facts.stop();
   for (const log of logs) facts.keepOnly(log, ({ ackedMs }) => ackedMs < backupMs);
   const app = site.dice.pick(site.apps);
   await mount(site, backup, app);
-  const report = await command(site, app, ({ disk }) => verifyDirectory(disk, backupDirectory));
+  const report = await command(site, app, (environment) =>
+    verifyWholeDirectory(environment, backupDirectory),
+  );
   assert.deepEqual(report.problems, []);
   return app;
 }
 
-async function restoreCluster(scene: Scene): Promise<void> {
-  const { site } = scene;
-  const app = await afterBackup(scene, ['default', 'orders']);
-  for (const each of site.apps) await wipe(site, each);
-  const request = { source: backupDirectory, ...targetOn(app) };
+/** Repeats the command for the logs that have found the disk full. */
+async function restoreWhole(site: Site, app: App, request: RestoreRequest): Promise<void> {
+  const onFailure = ({ error }: { error: unknown }) => assert.match(String(error), /ENOSPC/);
   for (let omitted = 1; omitted > 0;) {
-    const outcome = await command(site, app, (environment) => restoreAll(environment, request));
+    const outcome = await command(site, app, (environment) =>
+      restoreAll(environment, request, { ...failOnError, onFailure }),
+    );
     omitted = outcome.omitted.length;
   }
+}
+
+async function restoreCluster(scene: Scene): Promise<void> {
+  const { site } = scene;
+  const app = await afterBackup(scene, ['_machines', 'orders']);
+  for (const each of site.apps) await wipe(site, each);
+  const request = { source: backupDirectory, ...targetOn(app) };
+  await restoreWhole(site, app, request);
   await regrow(site, app);
   await adopt(site);
 }
 
-async function restoreOneLog(scene: Scene): Promise<void> {
+async function restoreOneLog(scene: Scene, log: LogName): Promise<void> {
   const { site } = scene;
-  const app = await afterBackup(scene, ['orders']);
+  const app = await afterBackup(scene, [log]);
   const request = { source: backupDirectory, ...targetOn(app) };
   nodeOf(app).disk.spaceFaults.clear();
   await command(site, app, (environment) =>
-    restoreNamedLog(environment, request, 'orders', failOnError),
+    restoreNamedLog(environment, request, log, failOnError),
   );
   await site.run(Promise.all(site.apps.map((each) => each.start())));
   await adopt(site);
 }
 
+/** No machine loses anything. */
 async function restoreOnlyDefaultLog(scene: Scene): Promise<void> {
   const { site } = scene;
-  const app = await afterBackup(scene, ['default']);
+  const app = await afterBackup(scene, []);
   for (const each of site.apps) await wipe(site, each, true);
   const request = { source: backupDirectory, ...targetOn(app) };
   await command(site, app, (environment) =>
@@ -173,13 +192,13 @@ async function restoreArchive(
 ): Promise<void> {
   // Long enough for expired objects to be deleted, which happens once a minute.
   for (const endMs = site.nowMs + (isUndo ? 65_000 : 0); site.nowMs < endMs;) {
-    await facts.churn('default');
+    await facts.churn('_machines');
     facts.stop();
     await site.pass(site.dice.below(archiveRetainAgeMs));
     facts.start();
   }
   await untilDisaster();
-  const lag = await site.run(site.admin.status({ timeoutMs: 50 }));
+  const lag = await site.run(site.admin.log('_machines').status({ timeoutMs: 50 }));
   const archived = Math.max(
     ...lag.nodes.map((node) => (node.reachable && node.archive?.archivedOffset) || 0),
   );
@@ -189,15 +208,13 @@ async function restoreArchive(
   const [pointMs, timeMs] = [site.nowMs - ageMs, site.cluster.clock.wallMs() - ageMs + 2000];
   endAll(site);
   facts.keepOnly(
-    'default',
+    '_machines',
     ({ end, ackedMs }) => end <= archived && (!isUndo || ackedMs < pointMs),
   );
   for (const each of site.apps) await wipe(site, each);
   const app = site.dice.pick(site.apps);
   const request = { source: archive, ...targetOn(app), ...(isUndo && { until: { timeMs } }) };
-  await command(site, app, (environment) =>
-    restoreAll(environment, { ...request, namedLogs: 'none' }, failOnError),
-  );
+  await restoreWhole(site, app, request);
   await regrow(site, app);
 }
 
@@ -220,7 +237,7 @@ async function revertAll({ site, facts, untilDisaster }: Scene): Promise<void> {
   if (site.dice.below(3) === 0) await untilDisaster();
   else await site.pass(1500 + site.dice.below(1000));
   endAll(site);
-  facts.keepOnly('default', ({ ackedMs }) => ackedMs <= copiedMs);
+  facts.keepOnly('_machines', ({ ackedMs }) => ackedMs <= copiedMs);
   for (const { app, image, stores } of copies) {
     nodeOf(app).disk.restore(image);
     for (const [name, disk] of stores) if (site.dice.below(4) > 0) app.disks.set(name, disk);
@@ -233,19 +250,28 @@ async function lostSegments({ site, facts, untilDisaster }: Scene): Promise<void
   await untilDisaster();
   const [app] = site.apps as [App];
   const node = nodeOf(app);
-  const { durableOffset } = await node.status();
+  const { machines } = await site.run(site.admin.logs.list());
+  const { durableOffset } = await node.service.status(
+    { clusterId: machines?.id ?? '' },
+    new AbortController().signal,
+  );
+  const location = `${directory}/logs/${machines?.key}`;
   app.end('kill');
   site.remote.end();
   node.disk.spaceFaults.clear();
-  const segments = node.disk.files().filter(({ path }) => path.endsWith('.segment'));
+  const segments = node.disk
+    .files()
+    .filter(({ path }) => path.startsWith(location) && path.endsWith('.segment'));
   const written = segments.filter(
     ({ path }) => Number(/(\d+)\.segment/.exec(path)?.[1]) < durableOffset,
   );
   const lost = segments.slice(site.dice.below(2) === 0 ? 0 : written.length - 1);
   for (const { path } of lost) await site.run(node.disk.remove(path));
-  const report = await command(site, app, ({ disk }) => verifyDirectory(disk, directory));
+  const report = await command(site, app, ({ disk }) => verifyDirectory(disk, location));
   assert.equal(report.ok, false, 'verify finds the loss');
-  await assert.rejects(site.run(app.start()), { code: 'DATA_CORRUPT' });
+  await site.run(app.start());
+  await site.cluster.until('the failure of the node', () => node.failure?.code === 'DATA_CORRUPT');
+  app.end('kill');
   const names = { streams: 'streams', jobs: 'loglog/jobs', ledger: 'ledger' } as const;
   const seeds = [];
   for (const [key, name] of Object.entries(names)) {
@@ -260,7 +286,7 @@ async function lostSegments({ site, facts, untilDisaster }: Scene): Promise<void
     });
   }
   const lostMs = site.nowMs;
-  facts.keepOnly('default', ({ ackedMs }) => ackedMs < lostMs - storeLagMs);
+  facts.keepOnly('_machines', ({ ackedMs }) => ackedMs < lostMs - storeLagMs);
   await wipe(site, app);
   const usable = seeds.filter(({ applied }) => applied > 0);
   const target = { ...targetOn(app), segmentBytesMax };
@@ -282,7 +308,7 @@ export const procedures: Readonly<Record<string, Procedure>> = {
   'recover a file system snapshot': { run: fileSystemSnapshot },
   'recover one log': { hasNamedLog: true, run: quorumLossOfLog },
   'restore the cluster': { hasNamedLog: true, run: restoreCluster },
-  'restore one log': { hasNamedLog: true, run: restoreOneLog },
+  'restore one log': { hasNamedLog: true, run: (scene) => restoreOneLog(scene, 'orders') },
   'restore only the default log': { hasNamedLog: true, run: restoreOnlyDefaultLog },
   'restore an archive': { node: archived, run: (scene) => restoreArchive(scene, false) },
   'undo a mistake': {
@@ -292,4 +318,8 @@ export const procedures: Readonly<Record<string, Procedure>> = {
   },
   'revert all nodes': { keepsLineage: true, run: revertAll },
   'salvage the stores': { size: 1, run: lostSegments },
+  'restore the reserved log': {
+    hasNamedLog: true,
+    run: (scene) => restoreOneLog(scene, '_machines'),
+  },
 };

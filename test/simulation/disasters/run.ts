@@ -3,6 +3,7 @@
  * promises to keep is in every replica, or the replica refuses to open and leaves its store as it is.
  */
 import assert from 'node:assert/strict';
+import { allLogs } from '../../../proto/logs.js';
 import { MemoryStateDisk } from '../../../testing/memory-state-disk.js';
 import type { LogName } from './facts.js';
 import { Facts } from './facts.js';
@@ -60,7 +61,7 @@ class Run {
     await this.#reopen();
     await this.#check();
     facts.start();
-    if (this.#procedure.size !== 1 || site.options.archive) await facts.churn('default');
+    if (this.#procedure.size !== 1 || site.options.archive) await facts.churn('_machines');
     if (site.hasNamedLog) await facts.churn('orders');
     await site.cluster.until('enough facts', () => facts.promised.length >= factsMin);
     const app = site.dice.pick(site.apps);
@@ -76,15 +77,13 @@ class Run {
     );
   }
 
-  async #untilDisaster(log: LogName = 'default'): Promise<Moment> {
+  async #untilDisaster(log: LogName = '_machines'): Promise<Moment> {
     const site = this.#site;
     const { dice } = site;
     const held = new Map<App, number>();
     const note = async (app: App): Promise<void> => {
-      const clusterId =
-        log === 'default'
-          ? undefined
-          : (await site.run(site.admin.logs.list({ linearizable: false }))).logs[0]?.id;
+      const list = await site.run(site.admin.logs.list({ linearizable: false }));
+      const clusterId = allLogs(list).find(({ name }) => name === log)?.id;
       // The replica of a named log that found the disk full at its start is opened again later.
       await site.cluster.until(`the replica on ${app.name}`, async () => {
         const status = await nodeOf(app)
@@ -117,7 +116,8 @@ class Run {
   async #whileCatchingUp(app: App, log: LogName): Promise<void> {
     const site = this.#site;
     const { dice } = site;
-    const root = log === 'default' ? '/data/' : '/data/logs/\\w+/';
+    const list = await site.run(site.admin.logs.list({ linearizable: false }));
+    const root = `/data/logs/${allLogs(list).find(({ name }) => name === log)?.key}/`;
     const exists = (name: string) =>
       nodeOf(app)
         .disk.files()
@@ -139,7 +139,7 @@ class Run {
 
   async #whileSnapshotting(log: LogName): Promise<void> {
     const site = this.#site;
-    const names = log === 'default' ? (['streams', 'jobs', 'ledger'] as const) : [log];
+    const names = log === '_machines' ? (['streams', 'jobs', 'ledger'] as const) : [log];
     for (const name of names) {
       const replicas = site.replicasOf(name);
       if (replicas.length > 0)
@@ -183,7 +183,7 @@ class Run {
     const isSalvaged = site.apps.every(({ disks }) => disks.size === 0);
     for (const { app, name, disk } of this.#copies)
       if (!isSalvaged && !app.replicas.has(name) && dice.below(6) === 0) app.disks.set(name, disk);
-    const { end } = await site.run(site.admin.end());
+    const { end } = await site.run(site.admin.log('_machines').end());
     const ahead = site.apps.flatMap((app) =>
       [...app.disks]
         .filter(([, { applied }]) => applied > end)
@@ -210,7 +210,7 @@ class Run {
   /** Writes through a new replica until the log has passed the offset, unless that is far. */
   async #overtake(offset: number): Promise<void> {
     const site = this.#site;
-    const { end } = await site.run(site.admin.end());
+    const { end } = await site.run(site.admin.log('_machines').end());
     if (offset - end > 200_000) return;
     if (site.dice.below(2) === 0 || !site.remote.replicas.has('ledger'))
       await this.#restart(site.remote);

@@ -35,7 +35,6 @@ export async function restoreFirstNode(
   const { omitted } = first?.omitted.length === 0 ? first : await restore();
   assert.deepEqual(omitted.length === 0 ? [] : failures, []);
   await site.start('n1', { ...flags, peers: { n1: site.cluster.node('n1').peerAddress } });
-  await site.serving();
   await site.cluster.sleep(2000);
   const adoptAll = (timeoutMs: number) =>
     site.command(async ({ logs }) => {
@@ -44,6 +43,7 @@ export async function restoreFirstNode(
     });
   await adoptAll(1 + dice.below(500)).catch(() => undefined);
   await adoptAll(60_000);
+  await site.serving();
 }
 
 /** Adds the other nodes to a restored one. */
