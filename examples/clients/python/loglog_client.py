@@ -84,7 +84,9 @@ class Cluster:
         end = self._call("End", pb.EndRequest(linearizable=True), timeout).end
         while follow or offset < end:
             page = self._call("Read", pb.ReadRequest(offset=offset, wait_ms=5_000), timeout)
-            yield from entries_of(page.batches, offset)
+            for entry in entries_of(page.batches, offset):
+                if entry.offset >= page.records_end or not is_record(entry.data):
+                    yield entry
             offset = page.next
 
     def _call(self, method, request, timeout):
@@ -103,6 +105,15 @@ def detail_of(error):
         if name == "grpc-status-details-bin":
             return pb.ErrorDetail.FromString(pb.RpcStatus.FromString(value).details[0].value)
     return None
+
+
+def is_record(data):
+    """Whether the data has the header of a state machine. Releases before 0.13.0 wrote such records between entries."""
+    if data[:4] not in (b"LLm1", b"LLa1") or len(data) < 5:
+        return False
+    name = data[5 : 5 + data[4]]
+    is_text = name.decode(errors="ignore").encode() == name
+    return 0 < data[4] <= 200 and len(data) >= 5 + data[4] + 13 and is_text
 
 
 def entries_of(batches, start):

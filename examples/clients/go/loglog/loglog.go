@@ -17,6 +17,7 @@ import (
 	"slices"
 	"sync"
 	"time"
+	"unicode/utf8"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
@@ -102,6 +103,9 @@ func (c *Cluster) Read(ctx context.Context, offset uint64, follow bool) iter.Seq
 			var entries []Entry
 			entries, err = entriesOf(page.Batches, offset)
 			for _, entry := range entries {
+				if entry.Offset < page.GetRecordsEnd() && isRecord(entry.Data) {
+					continue
+				}
 				if !yield(entry, nil) {
 					return
 				}
@@ -112,6 +116,16 @@ func (c *Cluster) Read(ctx context.Context, offset uint64, follow bool) iter.Seq
 			yield(Entry{}, err)
 		}
 	}
+}
+
+// isRecord reports whether data has the header of a state machine. Releases before 0.13.0 wrote such records
+// between entries.
+func isRecord(data []byte) bool {
+	if len(data) < 5 || (string(data[:4]) != "LLm1" && string(data[:4]) != "LLa1") {
+		return false
+	}
+	length := int(data[4])
+	return length > 0 && length <= 200 && len(data) >= 5+length+13 && utf8.Valid(data[5:5+length])
 }
 
 // entriesOf parses a page, and leaves out what is before the offset start. With an error, it returns the
