@@ -29,26 +29,35 @@ export class ReservedLog {
     if (info?.id !== undefined) this.info = info;
   }
 
-  /** Resolves with false if the cluster has never had a machine. Waits for a creation or migration that is in progress. */
+  /**
+   * Resolves with false if the cluster has never had a machine. Waits for a migration, and for a creation unless that has a problem
+   * such as a full disk: reads must continue then.
+   */
   async find(signal: AbortSignal): Promise<boolean> {
-    if (this.info === undefined && !this.#wasMissing) this.note(await this.#list(false, signal));
-    if (this.info !== undefined) return true;
-    const info = await this.#list(true, signal);
-    this.#wasMissing = true;
-    if (info !== undefined) await this.#untilServed(info, signal);
-    return info !== undefined;
+    const info = await this.#lookUp(signal);
+    if (info !== undefined) await this.#untilServed(info, signal, true);
+    return this.info !== undefined;
   }
 
   async create(signal: AbortSignal): Promise<void> {
-    if (await this.find(signal)) return;
     const creation = { type: 'create', name: machineLogName } as const;
-    await this.#untilServed(await changeLog(this.#root, creation, signal), signal);
+    const info = (await this.#lookUp(signal)) ?? (await changeLog(this.#root, creation, signal));
+    await this.#untilServed(info, signal, false);
   }
 
-  async #untilServed(first: LogInfo, signal: AbortSignal): Promise<void> {
+  async #lookUp(signal: AbortSignal): Promise<LogInfo | undefined> {
+    if (this.info === undefined && !this.#wasMissing) this.note(await this.#list(false, signal));
+    if (this.info !== undefined) return this.info;
+    const info = await this.#list(true, signal);
+    this.#wasMissing = true;
+    return info;
+  }
+
+  async #untilServed(first: LogInfo, signal: AbortSignal, mayBeEmpty: boolean): Promise<void> {
     let info = first;
     try {
       for (const pause = pauses(this.#root, signal); info.id === undefined;) {
+        if (mayBeEmpty && (await this.#isEmptyAndDelayed(info, signal))) return;
         await pause();
         info = (await this.#list(true, signal)) ?? info;
       }
@@ -58,6 +67,13 @@ export class ReservedLog {
       const cause = new LogLogError('UNAVAILABLE', reasons.join('; '));
       throw signal.aborted ? explained(reasonOf(signal), cause) : error;
     }
+  }
+
+  /** A log that is being created has only what it receives from the default log. */
+  async #isEmptyAndDelayed({ replicas }: LogInfo, signal: AbortSignal): Promise<boolean> {
+    if (replicas.every(({ problem }) => problem === undefined)) return false;
+    const { content, hasMoved = false } = await readCursorsReply(this.#root, signal);
+    return content === 'entries' && !hasMoved;
   }
 
   async #list(linearizable: boolean, signal: AbortSignal): Promise<LogInfo | undefined> {
