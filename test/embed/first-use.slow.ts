@@ -15,9 +15,10 @@ import { loglogProgram } from '../support/program.js';
 import { threadAtFullSize } from '../support/sizes.js';
 import { temporaryDirectory } from '../support/temporary.js';
 import { storedVersionOf } from '../streams/stored-version.js';
+import { machineLog } from '../support/machine-log.js';
 
 const root = await temporaryDirectory(t);
-const warnings: { readonly message: string; readonly remedy?: string }[] = [];
+const warnings: { readonly message: string }[] = [];
 const warn = (fields: object, message: string): void => void warnings.push({ ...fields, message });
 t.beforeEach(() => void (warnings.length = 0));
 
@@ -58,7 +59,10 @@ t.test('commands, reads and a restore start no machine', async (t) => {
   for (const name of ['plain', 'restored']) {
     t.equal(await loglog(`tail --data ${name}`), 'hello\n');
     await using again = await openIn(name);
-    t.same([await texts(again.client), await again.client.cursors()], [['hello'], []]);
+    t.same(
+      [await texts(again.client), (await again.client.logs.list()).machines],
+      [['hello'], undefined],
+    );
     t.same(await readdir(join(root, name, 'streams')), []);
   }
   t.same(warnings, []);
@@ -66,7 +70,7 @@ t.test('commands, reads and a restore start no machine', async (t) => {
   await using restored = await openIn('restored');
   await restored.streams.create('chat');
   t.equal(await storedVersionOf(restored.client), sessionsVersion);
-  t.match(await restored.node?.status(), { space: { reclaims: true } });
+  t.match(await machineLog(restored.client).status(), { nodes: [{ space: { reclaims: true } }] });
 });
 
 t.test('a command does not start the streams of a node that serves none', async (t) => {
@@ -79,23 +83,19 @@ t.test('a command does not start the streams of a node that serves none', async 
   });
   await using client = node.client();
   await loglog(`streams list --cluster ${node.address}`);
-  t.same([await texts(client), await client.cursors()], [[], []]);
+  t.same([await texts(client), (await client.logs.list()).machines], [[], undefined]);
 });
 
 for (const isLogFirst of [true, false]) {
   t.test(
-    `a script is warned if the log is its ${isLogFirst ? 'first' : 'second'} use`,
+    `a script is not warned if the log is its ${isLogFirst ? 'first' : 'second'} use`,
     async (t) => {
       const { client, streams, close } = await openIn(`both-${isLogFirst}`);
       if (isLogFirst) await client.append('hello');
       await streams.create('chat');
       if (!isLogFirst) await client.append('hello');
       await close();
-      t.equal(warnings.length, 1);
-      t.match(
-        warnings[0]?.remedy,
-        "await client.logs.create('events'); await client.log('events').append(data);",
-      );
+      t.same(warnings, []);
     },
   );
 }

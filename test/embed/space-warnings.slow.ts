@@ -4,13 +4,15 @@ import { quiet } from '../../common/logger.js';
 import { systemRandom } from '../../common/system.js';
 import { adviceFor } from '../../embed/disk-wait.js';
 import { open } from '../../index.js';
+import { all } from '../streams/simulated-streams.js';
 import { until } from '../support/embedded-cluster.js';
 import { temporaryDirectory } from '../support/temporary.js';
+import { machineLog } from '../support/machine-log.js';
 
 const KiB = 2 ** 10;
 const MiB = 2 ** 20;
 
-t.test('an entry in the default log causes a warning, whose remedy works', async (t) => {
+t.test('an entry does not stop the reclaiming of streams, and stays', async (t) => {
   const warnings: string[] = [];
   const warn = (fields: object, message: string): void =>
     void warnings.push(`${message} ${JSON.stringify(fields)}`);
@@ -21,29 +23,22 @@ t.test('an entry in the default log causes a warning, whose remedy works', async
     segmentBytesMax: 64 * KiB,
     logger: { ...quiet, warn },
   };
-  const first = await open(options);
-  await first.streams.create('kept');
-  await first.streams.append('kept', 'data');
-  const { end } = await first.client.append('own entry');
-  await until('the warning', () => warnings.length > 0);
-  t.match(warnings, [/stops reclaiming in the default log.*client\.logs\.create.*set retainBytes/]);
-  await first.close();
-
-  warnings.length = 0;
-  await using second = await open({ ...options, retainBytes: 128 * KiB });
-  const { client, streams } = second;
-  await client.logs.create('events');
-  await client.log('events').append('own entry');
-  await until('the entry to be released', async () => {
+  await using loglog = await open(options);
+  const { client, streams } = loglog;
+  await streams.create('kept');
+  await streams.append('kept', 'data');
+  await client.append('own entry');
+  const { end } = await machineLog(client).end();
+  await until('the records to be reclaimed', async () => {
     await streams.create('garbage');
     await streams.append('garbage', Buffer.alloc(256 * KiB));
     await streams.delete('garbage');
-    const [node] = (await client.status()).nodes;
+    const [node] = (await machineLog(client).status()).nodes;
     return node?.reachable === true && node.firstOffset > end;
   });
   for await (const { data } of streams.read('kept')) t.equal(data.toString(), 'data');
-  t.equal(warnings.length, 1);
-  t.match(warnings, [/retention options of a node do not apply to named logs/]);
+  t.match(await all(client.read()), [{ data: Buffer.from('own entry') }]);
+  t.same(warnings, []);
 });
 
 t.test("the advice for a full disk names root's reserve", async (t) => {

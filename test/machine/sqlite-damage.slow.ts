@@ -13,6 +13,7 @@ import { Readable } from 'node:stream';
 import { setTimeout } from 'node:timers/promises';
 import type { Test } from 'tap';
 import t from 'tap';
+import { firstOffsetOf } from '../../machine/snapshots/snapshot-restore.js';
 import { quiet } from '../../common/logger.js';
 import type { Command, LogLogError, SqliteDatabase } from '../../index.js';
 import { Machine, Node, sqliteStore } from '../../index.js';
@@ -22,6 +23,7 @@ import { SqliteStore } from '../../machine/sqlite/sqlite-store.js';
 import { below, seededRandom } from '../../testing/seeded-random.js';
 import { temporaryDirectory } from '../support/temporary.js';
 import { trimPastCursors } from '../support/trim-past-cursors.js';
+import { appendRecord, machineLog } from '../support/machine-log.js';
 
 const skip = await findLibrary().then(
   () => false,
@@ -387,13 +389,14 @@ t.test('a machine rebuilds a database that was damaged while closed', { skip }, 
 t.test('a machine keeps a damaged database that the log cannot rebuild', { skip }, async (t) => {
   const { node, path, open } = await closedMachine(t);
   const client = node.client();
-  const { end } = await client.end();
+  const log = machineLog(client);
+  const { end } = await log.end();
   for (let firstOffset = 0; firstOffset < end;) {
-    await client.append(Buffer.alloc(40_000));
-    ({ firstOffset } = await trimPastCursors(client));
+    await appendRecord(client, Buffer.alloc(40_000));
+    ({ firstOffset } = await trimPastCursors(log));
   }
   // The node removes the segments after its reply.
-  while ((await node.status()).firstOffset < end) await setTimeout(10);
+  while ((await firstOffsetOf(log, {})) < end) await setTimeout(10);
   await client.close();
   flipAmount(path);
   const before = filesOf(path);

@@ -11,6 +11,7 @@ import { EmbeddedCluster } from '../support/embedded-cluster.js';
 import { recordedWarnings } from '../support/recorded-warnings.js';
 import { drain, failOn } from './failed-groups.js';
 import { all, codeOf } from './simulated-streams.js';
+import { machineLog } from '../support/machine-log.js';
 
 const rights = ['append', 'read'];
 const everyLog = ['_default', 'streams-*'];
@@ -104,7 +105,7 @@ const denials: Readonly<
 
 /** The offsets of the entries of each log, without the digests that the replicas compare periodically. */
 function changes(): Promise<number[][]> {
-  const offsets = [admin, ...shards.map((name) => admin.log(name))].map(async (log) =>
+  const offsets = [machineLog(admin), ...shards.map((name) => admin.log(name))].map(async (log) =>
     (await all(log.read())).flatMap(({ data, offset }) =>
       startsWith(data, advisoryMagic) ? [] : offset,
     ),

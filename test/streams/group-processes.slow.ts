@@ -12,6 +12,7 @@ import type { Handled } from './deliveries.js';
 import { checkDeliveries } from './deliveries.js';
 import { all, json } from './simulated-streams.js';
 import { StreamsProcesses } from './streams-processes.js';
+import { machineLog } from '../support/machine-log.js';
 
 const paths = Array.from({ length: sized(20, 1000) }, (_, i) => `orders/${i}`);
 const appendsPerStream = 100;
@@ -38,7 +39,7 @@ t.test('nothing is missed or reordered, and only the poisoned stream is parked',
     const producer = { id: 'shop', epoch: 0, sequence: value };
     const appended = Promise.all(paths.map((path) => streams.append(path, [value], { producer })));
     if (value === 30 || value === 70) {
-      const { leader } = await client.status();
+      const { leader } = await machineLog(client).status();
       await cluster.killNodes([leader ?? 'n1']);
       await cluster.restart(leader ?? 'n1');
     } else if (value > 40 && value % 20 === 0) {

@@ -7,6 +7,7 @@ import { connect } from '../../index.js';
 import { hasLeader, untilStatus } from '../../cli/serve/local-cluster.js';
 import { sized } from '../support/sizes.js';
 import { StreamsProcesses } from './streams-processes.js';
+import { machineLog } from '../support/machine-log.js';
 
 const messages = sized(500, 5000);
 const pauseMs = 500;
@@ -109,7 +110,7 @@ t.test(
     await fetch(url, { method: 'DELETE' });
     const isTrimmed = ({ nodes }: ClusterStatus) =>
       nodes.every((node) => node.reachable && node.firstOffset > fillBytes);
-    await untilStatus(client, isTrimmed, { timeoutMs, what: 'trimming the log' });
+    await untilStatus(machineLog(client), isTrimmed, { timeoutMs, what: 'trimming the log' });
     await processes.killNodes([first]);
     await processes.wipe(first);
     await processes.restart(first);

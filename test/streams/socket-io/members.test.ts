@@ -4,6 +4,7 @@ import t from 'tap';
 import { until } from '../../support/embedded-cluster.js';
 import { TestClient } from './clients.js';
 import { path, recovering, Servers, settled } from './servers.js';
+import { machineLog } from '../../support/machine-log.js';
 
 t.test('an idle cluster writes nothing, and its members outlast their messages', async (t) => {
   const servers = await Servers.open(t);
@@ -13,9 +14,9 @@ t.test('an idle cluster writes nothing, and its members outlast their messages',
   await settled(b);
   // Any periodic message would prevent this. A late message of the connection, or a digest record, only delays it.
   await until('silence for longer than every interval of the adapter', async () => {
-    const { end } = await client.end();
+    const { end } = await machineLog(client).end();
     await sleep(1200);
-    return (await client.end()).end === end;
+    return (await machineLog(client).end()).end === end;
   });
   const info = await streams.inspect(path);
   t.has(info, { maxBytes: 64 * 2 ** 20, maxAgeSeconds: 3600 });

@@ -9,6 +9,8 @@ import {
   startTimeoutMs,
   untilLeader,
 } from '../../../cli/serve/local-cluster.js';
+import { internal } from '../../../client/internal.js';
+import type { Client } from '../../../index.js';
 import { connect } from '../../../index.js';
 import type { Dice } from '../../../testing/seeded-random.js';
 import { freeBasePort } from '../../support/ports.js';
@@ -16,6 +18,7 @@ import { loglogProgram } from '../../support/program.js';
 import { Network } from '../nemesis/proxy-network.js';
 import { kill } from './disturbances.js';
 import type { KeyWorkload } from './key-workload.js';
+import { machineLog } from '../../support/machine-log.js';
 
 const electionTimeoutMs = 500;
 /** Longer than it takes the others to elect a leader. */
@@ -74,10 +77,13 @@ async function startCluster({ directory, workload, dice, defer }: Setting): Prom
   await cluster.start(loglogProgram);
   const client = await connect(cluster.addresses);
   defer(() => client.close());
-  const leader = async () => (await untilLeader(client, startTimeoutMs)).leader ?? '';
+  const leaderOf = async (log: Client) => (await untilLeader(log, startTimeoutMs)).leader ?? '';
+  const leader = () => leaderOf(machineLog(client));
   const othersThan = (id: string) => network.nodes.filter((each) => each !== id);
   const startApplication = () => workload.start({ cluster: cluster.addresses });
-  await leader();
+  await leaderOf(client);
+  // The first fault may precede the first call of an application.
+  await client[internal].machineClient();
   await Promise.all([1, 2, 3].map(startApplication));
   return {
     'kill the leader': async () => kill(cluster, [await leader()], 0),

@@ -9,6 +9,7 @@ import { assert } from '../../../proto/errors.js';
 import type { CertificateFiles } from '../../support/certificates.js';
 import { TestAuthority } from '../../support/certificates.js';
 import { freeBasePort } from '../../support/ports.js';
+import type { KeyTraffic } from './key-traffic.js';
 import type { NamedLog } from './named-logs.js';
 import { Network } from './proxy-network.js';
 import type { ProcessEnd } from './watched-process.js';
@@ -42,6 +43,8 @@ export class NemesisCluster {
   readonly volumes: Volumes;
   /** The named logs that exist, by name. */
   readonly logs = new Map<string, NamedLog>();
+  /** Set while the run uses keys. */
+  keys: KeyTraffic | undefined;
   readonly #plans: readonly NodePlan[];
   /** Of all nodes and clients: they share one. */
   readonly tls: CertificateFiles;
@@ -200,13 +203,13 @@ export class NemesisCluster {
   }
 
   /** Undefined where a node does not answer. */
-  async statuses(): Promise<Map<string, ReachableNode>> {
-    const { nodes } = await this.control.status({ timeoutMs: statusTimeoutMs });
+  async statuses(log = this.control): Promise<Map<string, ReachableNode>> {
+    const { nodes } = await log.status({ timeoutMs: statusTimeoutMs });
     return new Map(nodes.flatMap((node) => (node.reachable ? [[node.id, node] as const] : [])));
   }
 
-  async leader(): Promise<string | undefined> {
-    return leaderOf(await this.statuses())?.id;
+  async leader(log = this.control): Promise<string | undefined> {
+    return leaderOf(await this.statuses(log))?.id;
   }
 
   /**

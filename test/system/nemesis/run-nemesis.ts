@@ -6,6 +6,7 @@ import { writeHistory } from '../../simulation/checker/history-file.js';
 import type { History, Violation } from '../../simulation/checker/history.js';
 import { seededRandom } from '../../../testing/seeded-random.js';
 import { NemesisCluster } from './nemesis-cluster.js';
+import { KeyTraffic } from './key-traffic.js';
 import { Contents } from './content.js';
 import { readFinalLog, verifyDirectories } from './last-checks.js';
 import { createLogs } from './faults/change-logs.js';
@@ -25,7 +26,7 @@ export interface NemesisOptions {
   /** Decides which faults there are, on whom and how; times are real. */
   readonly seed: number;
   readonly faults: readonly FaultKind[];
-  /** What writers append in a second, all together. With 0, the default log has no clients. */
+  /** What writers append in a second, all together. With 0, there are no clients of the default log or of keys. */
   readonly writtenPerSecond: number;
   /** Of this run alone: logs of the nodes, their data, `story.log`. */
   readonly directory: string;
@@ -41,6 +42,8 @@ export interface NemesisOptions {
 export interface NemesisResult {
   /** Entries. */
   readonly acknowledged: number;
+  /** Acknowledged increments of a key. */
+  readonly keyUpdates: number;
   /** Injected, by kind. */
   readonly faults: Readonly<Partial<Record<FaultKind, number>>>;
   readonly lost: number;
@@ -94,6 +97,7 @@ async function runOn(
   const { seed, nodes, onProgress } = options;
   await cluster.create();
   if (options.faults.includes('logs')) await createLogs(cluster, story, seededRandom(seed));
+  if (options.writtenPerSecond > 0) cluster.keys = await KeyTraffic.start(cluster, story);
   const startedAt = performance.now();
   const recorder = new Recorder(new Contents(seededRandom(seed)));
   const random = seededRandom(seed + 1);
@@ -120,10 +124,12 @@ async function runOn(
     await bringBack(cluster);
     await workload?.finish();
     for (const log of cluster.logs.values()) await log.check();
+    const keyUpdates = (await cluster.keys?.check()) ?? 0;
     const { acknowledged, unknown } = recorder;
     const { operations, violations } = await judge(cluster, story, recorder, options);
     return {
       acknowledged,
+      keyUpdates,
       faults: Object.fromEntries(faults),
       lost: countOf(violations, ['lost']),
       duplicated: countOf(violations, ['duplicated']),
@@ -141,6 +147,7 @@ async function runOn(
     options.signal.removeEventListener('abort', end);
     clearInterval(progress);
     await workload?.close();
+    await cluster.keys?.close();
   }
 }
 

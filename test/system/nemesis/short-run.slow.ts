@@ -5,11 +5,11 @@ import { runInTest } from './run-in-test.js';
 t.test('a short run under faults keeps every promise', async (t) => {
   const result = await runInTest(t, {
     seconds: 18,
-    faults: ['kill', 'cut', 'wipe', 'corrupt'],
+    faults: ['kill', 'kill-leader', 'cut', 'wipe', 'corrupt'],
     writtenPerSecond: 150,
   });
   t.same(result.problems, []);
   t.match(result, { ok: true, lost: 0, duplicated: 0, reordered: 0 });
-  t.ok(result.acknowledged > 0);
+  t.ok(result.acknowledged > 0 && result.keyUpdates > 0);
   t.ok(Object.keys(result.faults).length > 0, JSON.stringify(result.faults));
 });

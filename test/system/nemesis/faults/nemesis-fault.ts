@@ -3,6 +3,7 @@ import { readFile } from 'node:fs/promises';
 import type { RandomSource } from '../../../../common/clock.js';
 import type { NemesisCluster } from '../nemesis-cluster.js';
 import type { Story } from '../run-log.js';
+import { machineLog } from '../../../support/machine-log.js';
 
 export interface FaultContext {
   readonly cluster: NemesisCluster;
@@ -22,9 +23,17 @@ export function shuffled<Value>(random: RandomSource, values: readonly Value[]):
   return keyed.sort((a, b) => a.key - b.key).map(({ value }) => value);
 }
 
-/** The leader if there is one that answers and that nobody has claimed. */
-export async function runningLeader({ cluster }: FaultContext): Promise<string | undefined> {
-  const leader = await cluster.leader();
+/**
+ * The leader if there is one that answers and that nobody has claimed. It is that of the default log or of the reserved one, which
+ * differ for some seconds after an election.
+ */
+export async function runningLeader({
+  cluster,
+  random,
+}: FaultContext): Promise<string | undefined> {
+  const ofKeys = cluster.keys !== undefined && random.fraction() < 0.5;
+  const log = ofKeys ? machineLog(cluster.control) : cluster.control;
+  const leader = await cluster.leader(log).catch(() => undefined);
   return cluster.targets.find((id) => id === leader);
 }
 

@@ -41,6 +41,7 @@ export async function whileDown(
     return undefined;
   }
   for (const log of cluster.logs.values()) await log.replicated();
+  await cluster.keys?.replicated();
   if (changed === 'unchanged') return undefined;
   const { incarnation } = status;
   return { incarnation, isAnother: incarnation !== before.incarnation };
