@@ -16,6 +16,7 @@ import { hotItems } from '../../streams/tiering/pack-items.js';
 import type { PackedChunk } from '../../streams/tiering/pack-writer.js';
 import { MemoryDisk } from '../../testing/memory-disk.js';
 import { SimulatedCluster } from '../../testing/simulated-cluster.js';
+import { all } from './simulated-streams.js';
 import { extentsIn, pagesOf, tieredCluster } from './tiered-cluster.js';
 import { appendRecord, machineLog } from '../support/machine-log.js';
 
@@ -154,11 +155,12 @@ t.test('of gateways that start together, only one packs', async (t) => {
   await run(Promise.all(gateways.map((each) => each.barrier())));
   await run(Promise.all(gateways.map(({ parts }) => parts.packer.pack())));
   await cluster.clock.pass(3000);
-  t.equal(
-    Math.round(((await run(machineLog(admin).end())).end - end) / 20_000),
-    2,
-    'the command and one pack',
+  // The winner's own loop may run beside the call above, so packers are counted, not packs.
+  const large = (await run(all(machineLog(admin).read({ from: end })))).filter(
+    ({ data }) => data.length > 20_000,
   );
+  const packers = large.flatMap(({ data }) => /"packer":(\d+)/.exec(data.toString())?.[1] ?? []);
+  t.equal(new Set(packers).size, 1);
 });
 
 t.test('appends wait while the backlog is too large', async (t) => {
