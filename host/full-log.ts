@@ -65,11 +65,11 @@ export class FullLog {
 /** Until the reserved log is served, its creation can wait for space in the default log's catalogue, or for its own files. */
 async function isReadOnly(client: Client): Promise<boolean> {
   const limits = { timeoutMs: statusTimeoutMs };
-  const { view, knownMachineClient } = client[internal];
-  let log = view.isMachine ? client : knownMachineClient();
+  const internals = client[internal];
+  let log = internals.view.isMachine ? client : internals.knownMachineClient();
   if (log === undefined) {
     const { machines } = await client.logs.list({ ...limits, linearizable: false });
-    log = knownMachineClient(machines);
+    log = internals.knownMachineClient(machines);
     if (log === undefined && machines !== undefined && lacksSpace(machines)) return true;
   }
   const { leader, nodes } = await (log ?? client).status(limits);

@@ -13,7 +13,7 @@ import { Replica } from './replica.js';
 import type { Dice } from './seeded-random.js';
 import { diceOf, seededRandom } from './seeded-random.js';
 import type { SimulatedNode } from './simulated-cluster.js';
-import { SimulatedCluster } from './simulated-cluster.js';
+import { machineStatus, SimulatedCluster } from './simulated-cluster.js';
 import { Witness } from './witness.js';
 
 /** Options of `simulate`. */
@@ -153,7 +153,7 @@ class Simulation<Result> {
     await clock.run(Promise.all(this.#replicas.map((replica) => replica.openDetached())));
     await this.#pass(outageMsMax);
     const survivor = this.#dice.pick(nodes.filter((node) => node !== this.#badDisk.node));
-    const { commitOffset } = await survivor.status();
+    const { commitOffset } = await machineStatus(survivor);
     const backup = this.#dice.below(2) === 0 ? await backUp(cluster, survivor) : undefined;
     if (backup === undefined)
       peers.isolate(

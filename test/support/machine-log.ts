@@ -2,9 +2,9 @@
 import type { Client } from '../../client/client.js';
 import { internal } from '../../client/internal.js';
 import type { Appended } from '../../client/write/outgoing-batch.js';
-import { logIdOf, machineLogName } from '../../proto/machine-log.js';
-import type { NodeStatus } from '../../proto/node-status.js';
-import type { SimulatedNode } from '../../testing/simulated-cluster.js';
+import { machineLogName } from '../../proto/machine-log.js';
+
+export { machineStatus } from '../../testing/simulated-cluster.js';
 
 /** Its calls reject with UNKNOWN_LOG until a machine has been used. */
 export function machineLog(client: Client): Client {
@@ -14,12 +14,6 @@ export function machineLog(client: Client): Client {
 /** Appends as a machine does, which creates the log if necessary. Machines ignore bytes that are not their records. */
 export async function appendRecord(client: Client, data: string | Buffer): Promise<Appended> {
   return (await client[internal].machineClient()).append(data);
-}
-
-/** Rejects if the node has no replica of the log. */
-export async function machineStatus(node: SimulatedNode): Promise<NodeStatus> {
-  const clusterId = logIdOf(machineLogName, (await node.status()).clusterId);
-  return node.service.status({ clusterId }, new AbortController().signal);
 }
 
 /** The URL under which the nodes archive the log. */

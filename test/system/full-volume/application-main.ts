@@ -6,6 +6,7 @@ import type { Queue } from 'bullmq';
 import type { OpenOptions } from '../../../index.js';
 import { until } from '../../support/host-process.js';
 import { application } from '../../records/application.js';
+import { appendRecord } from '../../support/machine-log.js';
 
 const log = (fields: object, message: string): void =>
   console.log(process.pid, message, JSON.stringify(fields));
@@ -64,9 +65,10 @@ export const steps = {
       loglog.locks.request('lock', hold).catch(() => undefined);
     }),
 
-  /** The next batch of each log needs a new segment. In the default log, a machine may write it first. */
+  /** The next batch of each log needs a new segment. In the reserved log, a machine may write it first. */
   async completeSegments(segmentBytes: number) {
     for (const each of [client.log('own'), client]) await each.append(Buffer.alloc(segmentBytes));
+    await appendRecord(client, Buffer.alloc(segmentBytes));
   },
 
   /** Whether a batch of the named log is waiting for the disk. */
