@@ -95,7 +95,8 @@ async function restore(source: string, options: RestoreCommandOptions): Promise<
   const owner = await prepareDestination(source, request.data);
   const beforeOpening = (): Promise<void> => handOver(request.data, owner);
   // These load the state machines, which --help does not need.
-  const { adoptMachineLog, restoreDirectory } = await import('../../embed/restored.js');
+  const { adoptMachineLog, restoreDirectory, restoreRoutes } =
+    await import('../../embed/restored.js');
   const { reportDirectory, reportLog } = await import('./restore/report.js');
   const failures = new LogFailures();
   const observer: RestoreObserver = {
@@ -109,6 +110,7 @@ async function restore(source: string, options: RestoreCommandOptions): Promise<
       onRestored: (stored, result) => reportLog(options, request, stored, result),
     });
     const isAdopted = log === machineLogName && (await adoptMachineLog(request));
+    if (isAdopted) await restoreRoutes(request, warn);
     await beforeOpening();
     if (!json && !isAdopted) await printLines(adoptionAdvice(log));
     if (isShardName(log) || log === machineLogName) warnOfStreamOffsets();

@@ -8,13 +8,14 @@ import { systemClock } from '../../common/system.js';
 import type { LogLog } from '../../index.js';
 import { Node, open } from '../../index.js';
 import { buildBatch } from '../../proto/batch.js';
-import { loadIdentity, systemDisk } from '../../server/index.js';
+import { loadIdentity, storedReplicas, systemDisk } from '../../server/index.js';
 import { cursorBody } from '../../server/log/cursors.js';
 import { commitReplacement, keptIn, stagingIn } from '../../server/offline/backup-replacement.js';
 import { OfflineLog } from '../../server/offline/offline-log.js';
 import { ownProposal } from '../../server/replica/proposal.js';
 import { collect, textsOf } from '../client/helpers.js';
 import { EmbeddedCluster } from '../support/embedded-cluster.js';
+import { appendRecord, machineLog } from '../support/machine-log.js';
 import { loglogProgram } from '../support/program.js';
 import { threadAtFullSize } from '../support/sizes.js';
 import { temporaryDirectory } from '../support/temporary.js';
@@ -84,7 +85,7 @@ t.test(
     );
     await client.logs.create('other');
     await t.rejects(loglog(`backup first --log other ${target}`), /WRONG_CLUSTER/);
-    t.same(await readdir(at('first/logs')), ['orders']);
+    t.same(await readdir(at('first/logs')), ['_machines', 'orders']);
   },
 );
 
@@ -118,7 +119,7 @@ t.test('a restore takes the id of a node whose cluster never changed its members
 
 t.test('a restore that lacks a log fails, and its advice works', async (t) => {
   await copy('first', 'partial');
-  await rm(at('partial/logs'), { recursive: true });
+  await rm(at('partial/logs/orders'), { recursive: true });
   const line = `restore partial --data lacking ${names}`;
   await t.rejects(loglog(line), /could not restore log orders; .* repeat it with --accept-partial/);
   await t.rejects(ordersIn('lacking'), /restore .* is unfinished/);
@@ -134,7 +135,7 @@ t.test(
     await copy('first', 'earlier');
     await rm(at('earlier/sites'));
     t.match((await loglog(`restore earlier --data whole ${names}`)).stderr, onlyOffsetsWarning);
-    await rm(at('earlier/logs'), { recursive: true });
+    await rm(at('earlier/logs/orders'), { recursive: true });
     await t.rejects(loglog(`restore earlier --data stepwise ${names}`), /--accept-partial/);
     await loglog(`restore earlier --data stepwise ${names} --accept-partial`);
     await loglog(`restore first --log orders --data stepwise ${names}`);
@@ -143,7 +144,7 @@ t.test(
   },
 );
 
-t.test('a copy in before-OFFSET takes its named logs from the enclosing backup', async (t) => {
+t.test('a copy in before-OFFSET takes its other logs from the enclosing backup', async (t) => {
   await inApplication('growing', async ({ client, streams }) => {
     await client.logs.create('orders');
     await streams.shard('chats/', { logs: 1 });
@@ -169,7 +170,7 @@ t.test('a copy in before-OFFSET takes its named logs from the enclosing backup',
   t.match((await loglog(`verify ${kept}/. --all`)).stdout, '(log orders)');
   const { stdout, stderr } = await loglog(`restore ${kept} --data from-kept --json`);
   t.match(stderr, 'restored from outer, as of its last run');
-  t.has(JSON.parse(stdout), { logs: 2, streams: 2 });
+  t.has(JSON.parse(stdout), { logs: 2, streams: 1 });
   t.same(await ordersIn('from-kept'), ['jam']);
 });
 
@@ -203,11 +204,12 @@ t.test('the logs are restored although a trim has deleted the streams', async (t
   {
     await using node = await Node.start({ ...options, directory });
     await using client = node.client();
-    for (let i = 0; i < 10; i += 1) await client.append('x'.repeat(250_000));
+    for (let i = 0; i < 10; i += 1) await appendRecord(client, 'x'.repeat(250_000));
     await client.cursor('machine/streams').remove();
-    await client.trim((await client.end()).end);
+    await machineLog(client).trim((await machineLog(client).end()).end);
   }
-  await addTrimmedCursor(directory, 'machine/streams');
+  const [machines = assert.fail()] = await storedReplicas(systemDisk, directory);
+  await addTrimmedCursor(machines.location, 'machine/streams');
   {
     await using node = await Node.start({ ...options, directory });
     await t.rejects(loglog(`backup of-trimmed --cluster ${node.address}`), /OFFSET_TRIMMED/);
@@ -230,6 +232,7 @@ t.test('no restore or recovery undoes an upgrade', async (t) => {
   t.same(await readdir(at('only-default')), ['logs'], 'a directory is not an option');
   await loglog(`${line} --log _default`);
   t.same(await readdir(at('only-default/logs')), []);
+  await loglog(`${line} --log _machines`);
   await copy('shop', 'recovered');
   await loglog('recover --data recovered --id n1 --accept-loss-of loglog');
   for (const name of ['all', 'only-default', 'recovered'])

@@ -74,11 +74,16 @@ t.test('a cluster that only appends is restored without it', async (t) => {
   t.same(await storedReplicas(systemDisk, at('appends')), []);
 });
 
-t.test('--log _machines rewinds only the keys', async (t) => {
+t.test('--log _machines rewinds only the keys, and keeps later shards reachable', async (t) => {
   await copy('shop', 'keys');
+  await within('keys', async ({ streams }) => {
+    await streams.shard('chats/', { logs: 1 });
+    await streams.create('chats/1');
+  });
   const lines = await shell.lines('restore', at('backup'), '--log=_machines', ...onNode('keys'));
   t.notMatch(lines.join(), 'adopt');
   t.same(await contentsOf('keys'), ['later', 'saved']);
+  t.ok(await within('keys', ({ streams }) => streams.inspect('chats/1')));
 });
 
 t.test('--log _default keeps the keys, also from a backup that predates them', async (t) => {
