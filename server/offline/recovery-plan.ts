@@ -78,32 +78,38 @@ export async function machineLogToRecover(
     copies.find(({ key }) => key === record?.key) ??
     copies.find(({ isRegistered }) => isRegistered) ??
     copies[0];
-  // Then nothing is lost with a replica that was still being copied, or has never been served.
+  // The default log then has all state of the machines, or there is none.
   const isDispensable = root.hasMachines || record === undefined || record.state === 'creating';
-  let problem = new LogLogError('OFFSET_TRIMMED', `node ${options.id} has no complete replica`);
-  if (replica !== undefined && (await hasIdentity(environment.disk, replica.location))) {
-    const inspected = await inspectForRecovery(environment, replica.location, {
-      ...options,
-      acceptPartial: true,
-    }).catch((error: unknown) => {
-      if (!(error instanceof LogLogError) || error.code !== 'DATA_CORRUPT') throw error;
-      problem = error;
-    });
-    const isUnused = inspected?.role === null && !inspected.hasData && inspected.endOffset > 0;
-    if (
-      inspected?.role?.holds === 'machines' ||
-      (isUnused && !isDispensable && root.role === null)
-    ) {
-      await inspectForRecovery(environment, replica.location, options);
-      return replica;
+  // A copy gets its role last. Without machines to migrate, a log has none until its first use.
+  const isComplete = ({ role, hasData, endOffset }: RecoverableLog): boolean =>
+    role?.holds === 'machines' ||
+    (!isDispensable && root.role === null && !hasData && endOffset > 0);
+  try {
+    if (replica !== undefined && (await hasIdentity(environment.disk, replica.location))) {
+      const lenient = { ...options, acceptPartial: true };
+      if (isComplete(await inspectForRecovery(environment, replica.location, lenient))) {
+        await inspectForRecovery(environment, replica.location, options);
+        return replica;
+      }
     }
+  } catch (error) {
+    if (!(error instanceof LogLogError) || error.code !== 'DATA_CORRUPT') throw error;
+    if (options.acceptPartial !== true) throw unrecoverable(error);
   }
-  if ((isDispensable && problem.code !== 'DATA_CORRUPT') || options.acceptPartial === true)
-    return undefined;
+  if (isDispensable || options.acceptPartial === true) return undefined;
+  throw unrecoverable(
+    new LogLogError(
+      'OFFSET_TRIMMED',
+      `node ${options.id} has no complete replica; recover another node`,
+    ),
+  );
+}
+
+function unrecoverable(cause: LogLogError): LogLogError {
   const message =
-    `cannot recover log ${machineLogName}, which has the streams, keys, jobs and state machines: ${problem.message}; nothing was ` +
-    `changed; recover another node, or add --log _default and then restore or salvage with --log ${machineLogName}; to give them up, add --accept-partial`;
-  throw new LogLogError(problem.code, message, { cause: problem });
+    `cannot recover log ${machineLogName}, which has the streams, keys, jobs and state machines: ${cause.message}; nothing was ` +
+    `changed; to keep this node, add --log _default, and then restore or salvage with --log ${machineLogName}; to give the log up, add --accept-partial`;
+  return new LogLogError(cause.code, message, { cause });
 }
 
 /**

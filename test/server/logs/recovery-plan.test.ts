@@ -1,5 +1,6 @@
 import t from 'tap';
 import type { LogRecord } from '../../../server/log/catalogue.js';
+import { isAheadOf } from '../../../server/offline/lineage.js';
 import { planRecovery } from '../../../server/offline/recovery-plan.js';
 
 const three = ['n1', 'n2', 'n3'];
@@ -26,3 +27,17 @@ for (const [title, voters, catalogue, replicas, lost, others] of [
     t.strictSame(planRecovery('n1', { voters, catalogue }, replicas), { lost, others });
   });
 }
+
+t.test(
+  'a store with the lineage from before a migration is compared with the machine log',
+  async (t) => {
+    const log = {
+      endOffset: 100,
+      role: { holds: 'machines', copied: { lineage: 2, sourceLineage: 1 } },
+    } as const;
+    const store = { path: 'store', applied: 101, lineage: 1, wasAhead: false };
+    t.ok(isAheadOf(store, log, 2));
+    t.notOk(isAheadOf({ ...store, applied: 100 }, log, 2));
+    t.notOk(isAheadOf(store, log, 3), 'a later recovery has given its commands up');
+  },
+);
