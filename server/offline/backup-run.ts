@@ -81,6 +81,8 @@ class BackupRun {
   readonly #source: ClusterSource;
   readonly #claim: Claim;
   readonly #observer: BackupObserver;
+  /** The machine logs that this run has copied ahead of their turn. */
+  readonly #earlyUpdates = new Map<string, BackupUpdate>();
 
   constructor(
     environment: OfflineEnvironment,
@@ -115,7 +117,9 @@ class BackupRun {
   }
 
   async copyNamedLog(backup: string, log: string): Promise<void> {
-    await this.#report(log, logLocation(backup, log), await this.#updateNamedLog(backup, log));
+    const update = await this.#updateNamedLog(backup, log);
+    const { from } = this.#earlyUpdates.get(log) ?? update;
+    await this.#report(log, logLocation(backup, log), { ...update, from });
   }
 
   /** Returns the named logs in its catalogue. */
@@ -157,7 +161,8 @@ class BackupRun {
   #machineLogCopier(backup: string, source?: string): () => Promise<void> {
     const log = machineLogOf(source);
     return async () => {
-      if ((await this.#source.listLogs()).includes(log)) await this.#updateNamedLog(backup, log);
+      if ((await this.#source.listLogs()).includes(log))
+        this.#earlyUpdates.set(log, await this.#updateNamedLog(backup, log));
     };
   }
 

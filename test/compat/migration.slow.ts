@@ -183,7 +183,7 @@ t.test('a backup job gains the reserved log, before it gives up the old machines
   await t.rejects(backUp(current, blocked));
   t.match(await restore(blocked), { latest: 'first' }, 'a failed run leaves the old state');
 
-  await backUp(current);
+  t.match(await backUp(current), /_machines; [1-9]/);
   t.match(await restore(backup), { entries: /^first,second$/, latest: 'after' });
   await t.rejects(
     loglog(previous, 'restore', backup, '--data', join(root, 'old')),
