@@ -4,7 +4,7 @@
  */
 import { join } from 'node:path';
 import type { RandomSource } from '../../common/clock.js';
-import { LogLogError } from '../../proto/errors.js';
+import { asLogLogError, LogLogError } from '../../proto/errors.js';
 import type { Disk } from '../disk/disk.js';
 import { DiskError } from '../disk/disk.js';
 import { asFields, asText } from '../disk/json-file.js';
@@ -84,7 +84,10 @@ export async function recoverReplicas(disk: Disk, data: string): Promise<Replica
   const parent = join(data, replicasDirectoryName);
   for (const name of await listLogsDirectory(disk, data)) {
     if (name.endsWith(removedSuffix) && isLogKey(name.slice(0, -removedSuffix.length))) {
-      await disk.removeTree(join(parent, name));
+      // A full disk must not prevent the start. The next one tries again.
+      await disk.removeTree(join(parent, name)).catch((error: unknown) => {
+        if (asLogLogError(error).code !== 'RESOURCE_EXHAUSTED') throw error;
+      });
     }
   }
   return replicasIn(disk, data);
