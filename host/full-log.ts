@@ -13,7 +13,7 @@ const checkMs = 250;
 const statusTimeoutMs = 1000;
 
 /** A replica reports its problem only as text. */
-const noSpace = /\b(ENOSPC|EDQUOT|disk space)\b/;
+const noSpace = /\b(ENOSPC|EDQUOT|disk space|disk is full|are full)\b/;
 
 export class FullLog {
   readonly #client: Client;

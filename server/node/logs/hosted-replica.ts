@@ -92,7 +92,10 @@ export class HostedReplica {
     if (name === undefined || (record !== undefined && !isLive(record))) return undefined;
     const store = running?.replica.control.store;
     const isLost = record?.state === 'ready' && running?.replica.control.driver.admitted === false;
-    const problem = this.#failure?.message ?? (isLost ? lostState : running?.mover.problem);
+    // No client can ask the replica of a log that is being created for its status.
+    const stalled = record?.state === 'creating' ? running?.replica.control.orderer.stalled : null;
+    const problem =
+      this.#failure?.message ?? stalled ?? (isLost ? lostState : running?.mover.problem);
     const leading = running?.leading;
     const unlisted = this.#record === undefined && record && { record: JSON.stringify(record) };
     return {
