@@ -1,4 +1,5 @@
 /** Backup, restore and recover for a simulated cluster, with the code behind the real commands. */
+import { asLogLogError } from '../proto/errors.js';
 import { batchBytesMax } from '../proto/limits.js';
 import { machineLogName } from '../proto/machine-log.js';
 import type { ObjectStore } from '../server/archive/object-store.js';
@@ -142,7 +143,13 @@ export async function adoptMachineLog(
   );
   const replaces = (await list()).machines?.key;
   const change = { type: 'adopt', key, ...(replaces && { replaces }) } as const;
-  await clock.run(node.service.changeLogs({ change }, never));
+  // The replica is listed before it has elected itself.
+  const adopt = (): Promise<boolean> =>
+    node.service.changeLogs({ change }, never).then(
+      () => true,
+      (error: unknown) => asLogLogError(error).code !== 'UNAVAILABLE' && Promise.reject(error),
+    );
+  await cluster.until('a leader of the reserved log', () => clock.run(adopt()));
   await cluster.until('the adoption', async () => (await list()).machines?.state === 'ready');
   await clock.run(node.stop());
   node.address = address;
