@@ -19,7 +19,7 @@ import { ProcessClock } from '../../testing/process-clock.js';
 import { SimulatedCluster } from '../../testing/simulated-cluster.js';
 import { machineArchive } from '../support/machine-log.js';
 
-const archive = 's3://bucket/streams';
+export const archive = 's3://bucket/streams';
 const segmentBytes = 64 * 1024;
 
 export const settings = {

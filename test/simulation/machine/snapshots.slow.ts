@@ -273,7 +273,7 @@ t.test('a copy whose writer has gone is followed by another', async (t) => {
 
 t.test('a snapshot is completed over a link of 1 Mbit/s', async (t) => {
   const { cluster, clock } = await started();
-  const client = cluster.client('slow');
+  const client = await clock.run(cluster.client('slow')[internal].machineClient());
   const apply = ({ command, store }: Command) => store.set(command.toString(), 'x'.repeat(2 ** 20));
   const machine = await clock.run(Machine.open(client, { name: 'large', apply }));
   for (const key of 'abcde') await clock.run(machine.submit(key));

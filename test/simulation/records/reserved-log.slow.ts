@@ -75,7 +75,7 @@ t.test('the records of another cluster are plain entries when they are imported'
 t.test('after one entry, a large key is updated beyond the size of the volume', async (t) => {
   // The full size is that of the defaults.
   const volumeBytes = sized(16, 128) * MiB;
-  const node = { segmentBytesMax: volumeBytes / 16 };
+  const node = { segmentBytesMax: sized(256 * KiB, 64 * MiB) };
   const app = new Application({ seed: firstSeed, diskRoomBytes: volumeBytes, node });
   await app.run(app.open());
   await app.run(app.client.append('entry'));

@@ -134,10 +134,10 @@ export class Application {
     this.#disks.clear();
   }
 
-  /** The size of all logs on the disk. */
+  /** The size of the reserved log on the disk. */
   get logBytes(): number {
     const files = this.cluster.node(id).disk.files();
-    const segments = files.filter(({ path }) => path.endsWith('.segment'));
+    const segments = files.filter(({ path }) => /^\/data\/logs\/.*\.segment$/.test(path));
     return segments.reduce((sum, { length }) => sum + length, 0);
   }
 

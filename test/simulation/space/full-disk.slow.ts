@@ -1,16 +1,16 @@
 /** A full disk refuses appends early, and can be emptied from inside the application. */
 import t from 'tap';
 import type { LogLogError, Streams } from '../../../index.js';
-import { churn, isIntact, KiB, MiB, put, SmallCluster } from './small-cluster.js';
+import { churn, isIntact, KiB, MiB, put, reserveBytes, SmallCluster } from './small-cluster.js';
 import { machineLog, machineStatus } from '../../support/machine-log.js';
 
 const streamBytes = 50 * KiB;
 
 /**
- * The number of streams that a volume of 16 MiB must hold. Beside up to 1 MiB of reserve, each takes its size in the log and
+ * The number of streams that a volume of 16 MiB must hold. Beside up to 1 MiB of reserve and that of the default log, each takes its size in the log and
  * in the store, 9/8 of it for the next snapshot, and up to 1/8 for garbage and framing.
  */
-const streamsMin = Math.floor((15 * MiB) / ((2 + 9 / 8 + 1 / 8) * streamBytes));
+const streamsMin = Math.floor((15 * MiB - reserveBytes) / ((2 + 9 / 8 + 1 / 8) * streamBytes));
 
 /** Every gateway writes with several calls in flight, until each is refused. */
 async function fill(gateways: readonly Streams[], prefix: string) {

@@ -6,7 +6,7 @@ import { Machine } from '../../../index.js';
 import { CommandCodec, sessionBytes } from '../../../machine/command.js';
 import { all } from '../../streams/simulated-streams.js';
 import type { SmallOptions } from './small-cluster.js';
-import { churn, isIntact, KiB, MiB, put, SmallCluster } from './small-cluster.js';
+import { churn, isIntact, KiB, MiB, put, reserveBytes, SmallCluster } from './small-cluster.js';
 import { appendRecord, machineLog, machineStatus } from '../../support/machine-log.js';
 
 function simulated(options: SmallOptions, body: (t: Test, small: SmallCluster) => Promise<void>) {
@@ -158,7 +158,7 @@ t.test(
     await admin.append('second');
     await small.cluster.sleep(45_000);
     t.ok((await firstOffset(small)) > 5 * MiB);
-    const entries = await all(machineLog(admin).read({ verify: true }));
+    const entries = await all(admin.read({ verify: true }));
     t.same(
       entries.map(({ data }) => data.toString()),
       ['first', 'second'],
@@ -273,7 +273,8 @@ t.test(
     t.match(small.logged, [/not being reclaimed .*run 'loglog reclaim'/]);
     await admin.reclaim();
     await cluster.sleep(10_000);
-    for (const id of small.ids) t.ok(small.usedBytes(id) < MiB);
+    for (const id of small.ids)
+      t.ok(small.usedBytes(id) < MiB + reserveBytes, `${small.usedBytes(id)} bytes`);
     t.ok(await isIntact(small.on('n2'), 'kept', KiB));
   }),
 );

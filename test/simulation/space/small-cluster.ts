@@ -6,6 +6,7 @@ import type { Client, NodeOptions } from '../../../index.js';
 import { Streams } from '../../../index.js';
 import { KeyValueStore } from '../../../machine/store/key-value-store.js';
 import type { StateDisk } from '../../../machine/store/state-disk.js';
+import { reservedBytes } from '../../../server/disk/reserved-space.js';
 import type { Identity } from '../../../server/identity/identity.js';
 import { loadIdentity, saveIdentity } from '../../../server/identity/identity.js';
 import { StreamService } from '../../../streams/service/stream-service.js';
@@ -15,6 +16,9 @@ import { machineLog } from '../../support/machine-log.js';
 
 export const KiB = 2 ** 10;
 export const MiB = 2 ** 20;
+
+/** What each log keeps free with the segments of a simulated cluster. */
+export const reserveBytes = reservedBytes(64 * KiB);
 
 export interface SmallOptions {
   readonly seed?: number;

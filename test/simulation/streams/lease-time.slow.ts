@@ -317,7 +317,10 @@ t.test('workers share the limit on relayed waits, and poll beyond it', async (t)
     }
     return encodeFrame({ tag: 'result', value: { ready: false, suspect: false } });
   };
-  const client = { environment: { clock }, [internal]: { relay, view: {} } } as unknown as Client;
+  const client = {
+    environment: { clock },
+    [internal]: { relay, view: {}, knownMachineClient: () => undefined },
+  } as unknown as Client;
   const relays = new RelayClient(client, new AbortController().signal);
   const target = { log: undefined, node: 'n1', timeoutMs: 8000 };
   const calls = Array.from({ length: waitsPerNodeMax + 300 }, () =>

@@ -4,20 +4,28 @@
  */
 import assert from 'node:assert/strict';
 import t from 'tap';
+import { internal } from '../../../client/internal.js';
 import type { Entry } from '../../../proto/entries.js';
 import { LogLogError } from '../../../proto/errors.js';
+import { machineLogName } from '../../../proto/machine-log.js';
+import { restoreReplica } from '../../../server/offline/named-logs.js';
 import { restoreArchive } from '../../../server/offline/archive-restore.js';
 import type { Gateway } from '../../../streams/service/gateway.js';
 import { Rejected } from '../../../streams/state/rejected.js';
 import { enableTiering } from '../../../streams/tiering/enable.js';
-import { startAlone } from '../../../testing/disaster-recovery.js';
+import { adoptMachineLog, startAlone } from '../../../testing/disaster-recovery.js';
 import { MemoryDisk } from '../../../testing/memory-disk.js';
 import { diceOf, seededRandom } from '../../../testing/seeded-random.js';
 import { clusterName, directory } from '../../../testing/simulated-cluster.js';
 import { seeds } from '../../support/seeds.js';
 import { randomCommands } from '../../streams/random-commands.js';
-import { contentOf, extentsIn, replay, tieredCluster } from '../../streams/tiered-cluster.js';
-import { machineLog } from '../../support/machine-log.js';
+import {
+  archive,
+  contentOf,
+  extentsIn,
+  replay,
+  tieredCluster,
+} from '../../streams/tiered-cluster.js';
 
 const rounds = 20;
 const commandsPerRound = 25;
@@ -93,10 +101,10 @@ class Run {
     const { cluster, run } = this.#parts;
     const client = cluster.client('model');
     const copy = async () => {
-      const { end: to } = await machineLog(client).end();
+      const log = await client[internal].machineClient();
+      const { end: to } = await log.end();
       const from = this.#entries.at(-1)?.end ?? 0;
-      for await (const entry of machineLog(client).read({ from, to, follow: true }))
-        this.#entries.push(entry);
+      for await (const entry of log.read({ from, to, follow: true })) this.#entries.push(entry);
       await client.cursor('machine/model').save(this.#entries.at(-1)?.offset ?? 0);
       await client.close();
     };
@@ -127,9 +135,14 @@ class Run {
     const node = cluster.node('n1');
     node.disk = new MemoryDisk();
     const names = { id: node.id, clusterName };
+    const environment = { disk: node.disk, clock, random };
+    await run(restoreArchive(environment, cluster.objectStore(archive), directory, names));
     const { endOffset } = await run(
-      restoreArchive({ disk: node.disk, clock, random }, bucket, directory, names),
+      restoreReplica(environment, directory, machineLogName, (replica) =>
+        restoreArchive(environment, bucket, replica, names),
+      ),
     );
+    await adoptMachineLog(cluster, node);
     this.#entries = this.#entries.filter(({ offset }) => offset < endOffset);
     await startAlone(cluster, node);
     await clock.pass(20_000);
