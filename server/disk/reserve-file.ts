@@ -41,7 +41,8 @@ export async function createFiller(
   name: string,
   bytes: number,
 ): Promise<boolean> {
-  if ((await disk.lengthOf(join(directory, name))) !== undefined) return true;
+  // An earlier release may have left a shorter one.
+  if (((await disk.lengthOf(join(directory, name))) ?? -1) >= bytes) return true;
   // A file system with compression would store a short pattern in almost no space.
   const content = createHash('shake256', { outputLength: Math.min(bytes, fileBytesMax) }).digest();
   const parts = Array.from({ length: Math.ceil(bytes / content.length) }, (_, index) =>

@@ -20,10 +20,12 @@ export class Ballast {
   async review(freeBytes: number, machineLogEnd: number): Promise<void> {
     const { disk, directory, format } = this.#store.files;
     const reserved = reservedBytes(format.segmentBytesMax);
-    const bytes = 2 * reserved;
+    // Deletions can use only what exceeds the reserves of the default and the reserved log.
+    const unusableBytes = 2 * reserved;
+    const bytes = unusableBytes + reserved;
     const isWanted = machineLogEnd > reserved && freeBytes > 4 * bytes;
     if (this.#work !== undefined) return;
-    if (freeBytes < reserved && this.#exists !== false) {
+    if (freeBytes < unusableBytes && this.#exists !== false) {
       this.#exists = false;
       this.#work = removeFiller(disk, directory, ballastName);
     } else if (isWanted && this.#exists !== true) {
