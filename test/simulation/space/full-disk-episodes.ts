@@ -51,7 +51,8 @@ const episodes: Readonly<Record<string, Episode>> = {
   async 'a new disk'(mixed, node) {
     mixed.small.crash(node.id);
     node.disk.wipe();
-    await mixed.restart(node.id);
+    // The replica of the reserved log is opened again some seconds after each failure.
+    await Promise.all([mixed.restart(node.id), mixed.small.cluster.sleep(90_000)]);
   },
 };
 

@@ -272,7 +272,8 @@ t.test(
     t.equal(await firstOffset(small), 0);
     t.match(small.logged, [/not being reclaimed .*run 'loglog reclaim'/]);
     await admin.reclaim();
-    await cluster.sleep(10_000);
+    // The policy is not in the log of the machines, so they find it by polling.
+    await cluster.sleep(70_000);
     for (const id of small.ids)
       t.ok(small.usedBytes(id) < MiB + reserveBytes, `${small.usedBytes(id)} bytes`);
     t.ok(await isIntact(small.on('n2'), 'kept', KiB));
