@@ -30,7 +30,7 @@ export function releaseReserve(disk: Disk, directory: string): Promise<void> {
 /** For a start that cannot write. The ballast stays while the disk reports free space, which appends would take again. */
 export async function releaseBallastIfFull(disk: Disk, directory: string): Promise<void> {
   const bytes = (await disk.lengthOf(join(directory, ballastName))) ?? 0;
-  if ((await disk.freeBytes(directory)) < bytes / 2)
+  if ((await disk.freeBytes(directory)) < (2 / 3) * bytes)
     await removeFiller(disk, directory, ballastName);
 }
 
