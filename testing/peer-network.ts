@@ -47,6 +47,8 @@ export class PeerNetwork {
   reorders = true;
   /** Messages for which it is false vanish. */
   passes: (from: NodeId, to: NodeId, message: PeerMessage) => boolean = () => true;
+  /** Like `passes`, for the messages of all other logs. */
+  passesInOtherLogs: PeerNetwork['passes'] = () => true;
   /** Told of what happens here, if there is one. */
   trace: TraceHash | null = null;
   readonly #clock: Clock;
@@ -329,6 +331,7 @@ export class PeerNetwork {
   #send(from: NodeId, to: NodeId, message: PeerMessage): void {
     const link = this.#link(from, to);
     if (link.state !== 'up' || link.isCut || !this.passes(from, to, message)) return;
+    if (this.#root !== this && !this.#root.passesInOtherLogs(from, to, message)) return;
     const { lossRate, repeatRate } = this.#root;
     if (lossRate > 0 && this.#random.fraction() < lossRate) return;
     this.#carry(link, message);

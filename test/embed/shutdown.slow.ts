@@ -102,7 +102,7 @@ async function start(t: Test, mode: string, body: string) {
 /** Only its calls keep the process alive after the pause. Nothing closes the instance. */
 const slowHook = `
   const log = await client.logs.create('own').then(() => client.log('own'));
-  const machine = await Machine.open(log, { name: 'own', apply: ({ command }) => String(command) });
+  const machine = await Machine.open(client, { name: 'own', apply: ({ command }) => String(command) });
   const heard = [];
   (async () => {
     for await (const { data } of streams.read('s', { follow: true })) heard.push(String(data));
@@ -184,7 +184,7 @@ t.test('live readers that feed responses do not keep the server open', async (t)
   };
   const body = `
     const log = await client.logs.create('own').then(() => client.log('own'));
-    const machine = await Machine.open(log, { name: 'own', apply: ({ command }) => String(command) });
+    const machine = await Machine.open(client, { name: 'own', apply: ({ command }) => String(command) });
     const readers = [${Object.keys(readers)
       .map((reader) => `() => ${reader}`)
       .join()}];

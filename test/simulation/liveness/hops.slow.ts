@@ -174,7 +174,7 @@ t.test('only one read waits for a follower whose peer links have fallen silent',
   const { cluster, follower, member, hopsOf } = await start();
   const read = () => hopsOf(() => member.keys.get('key'));
   await read();
-  cluster.peers.passes = (from) => from !== follower.id;
+  cluster.peers.passesInOtherLogs = (from) => from !== follower.id;
   t.strictSame([await read(), await read()], [ownNodeWaitMs / hopMs + 4, 4]);
 });
 
