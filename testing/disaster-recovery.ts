@@ -1,4 +1,5 @@
 /** Backup, restore and recover for a simulated cluster, with the code behind the real commands. */
+import { asLogLogError } from '../proto/errors.js';
 import { batchBytesMax } from '../proto/limits.js';
 import { machineLogName } from '../proto/machine-log.js';
 import type { ObjectStore } from '../server/archive/object-store.js';
@@ -137,13 +138,16 @@ export async function adoptMachineLog(
   node.address = `${address}-unreachable`;
   await startAlone(cluster, node);
   const list = () => clock.run(node.service.listLogs({ linearizable: true }, never));
-  await cluster.until('the replica of the reserved log', async () =>
-    (await list()).unregistered.some((replica) => replica.key === key),
-  );
-  const replaces = (await list()).machines?.key;
-  const change = { type: 'adopt', key, ...(replaces && { replaces }) } as const;
-  await clock.run(node.service.changeLogs({ change }, never));
-  await cluster.until('the adoption', async () => (await list()).machines?.state === 'ready');
+  await cluster.until('the adoption of the reserved log', async () => {
+    const { machines } = await list();
+    if (machines?.key === key) return machines.state === 'ready';
+    const change = { type: 'adopt', key, ...(machines && { replaces: machines.key }) } as const;
+    await clock.run(node.service.changeLogs({ change }, never)).catch((error: unknown) => {
+      // The replica has not elected itself yet, or the disk is full.
+      if (asLogLogError(error).retry === 'no') throw error;
+    });
+    return false;
+  });
   await clock.run(node.stop());
   node.address = address;
 }

@@ -161,8 +161,9 @@ async function restoreCluster(scene: Scene): Promise<void> {
   await adopt(site);
 }
 
-async function restoreOneLog(scene: Scene, log: LogName): Promise<void> {
+async function restoreOneLog(scene: Scene): Promise<void> {
   const { site } = scene;
+  const log = site.dice.pick(['orders', '_machines'] as const);
   const app = await afterBackup(scene, [log]);
   const request = { source: backupDirectory, ...targetOn(app) };
   nodeOf(app).disk.spaceFaults.clear();
@@ -308,7 +309,7 @@ export const procedures: Readonly<Record<string, Procedure>> = {
   'recover a file system snapshot': { run: fileSystemSnapshot },
   'recover one log': { hasNamedLog: true, run: quorumLossOfLog },
   'restore the cluster': { hasNamedLog: true, run: restoreCluster },
-  'restore one log': { hasNamedLog: true, run: (scene) => restoreOneLog(scene, 'orders') },
+  'restore one log': { hasNamedLog: true, run: restoreOneLog },
   'restore only the default log': { hasNamedLog: true, run: restoreOnlyDefaultLog },
   'restore an archive': { node: archived, run: (scene) => restoreArchive(scene, false) },
   'undo a mistake': {
@@ -318,8 +319,4 @@ export const procedures: Readonly<Record<string, Procedure>> = {
   },
   'revert all nodes': { keepsLineage: true, run: revertAll },
   'salvage the stores': { size: 1, run: lostSegments },
-  'restore the reserved log': {
-    hasNamedLog: true,
-    run: (scene) => restoreOneLog(scene, '_machines'),
-  },
 };
