@@ -24,7 +24,7 @@ async function start(options: object) {
   return {
     app,
     shard,
-    problem: async () => (await app.cluster.node('n1').status()).retentionProblem,
+    problem: async () => (await (await app.cluster.leader()).status()).retentionProblem,
     /** Whether the archive has the data after five hours with the age. */
     keepsSecret: async (): Promise<boolean> => {
       for (let hour = 0; hour < 5; hour += 1) {
