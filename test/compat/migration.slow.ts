@@ -181,7 +181,7 @@ t.test('a backup job gains the reserved log, before it gives up the old machines
   await cp(backup, blocked, { recursive: true });
   await mkdir(join(blocked, 'logs', '_machines', 'unrelated'), { recursive: true });
   await t.rejects(backUp(current, blocked));
-  t.match(await restore(blocked), { latest: 'first' }, 'a failed run leaves the old state');
+  t.match(await restore(blocked), { latest: 'second' }, 'a failed run stops at the upgrade');
 
   t.match(await backUp(current), /_machines; [1-9]/);
   t.match(await restore(backup), { entries: /^first,second$/, latest: 'after' });
