@@ -11,7 +11,7 @@ import { isSameRetention } from './catalogue-changes.js';
 import type { ReplicaContext } from './running-replica.js';
 import { isMachineLog } from '../../../proto/machine-log.js';
 import type { Replica } from '../../replica/replica.js';
-import { writeMachineLog } from './machine-log-copy.js';
+import { awaitArchiveMove, writeMachineLog } from './machine-log-copy.js';
 import { RunningReplica } from './running-replica.js';
 
 /** The time that an operator has to copy the files of a log that was deleted by mistake. */
@@ -216,6 +216,7 @@ export class HostedReplica {
         'UNAVAILABLE',
         'the log of the state machines is not open on this node',
       );
+    await awaitArchiveMove(this.#context, source, signal);
     await writeMachineLog(this.#context, this.#directory, source, signal);
   }
 

@@ -5,7 +5,10 @@
  * The identity is written last, and a directory without one is written again.
  */
 import { join } from 'node:path';
+import { sleep } from '../../../common/call-scope.js';
+import type { Clock } from '../../../common/clock.js';
 import type { Logger } from '../../../common/logger.js';
+import { namedLogArchive } from '../../../common/parse/archive-url.js';
 import { formatSize } from '../../../common/wording.js';
 import { LogLogError } from '../../../proto/errors.js';
 import { isProtected, referenceCursors } from '../../../proto/protective-cursors.js';
@@ -31,8 +34,12 @@ import { OfflineLog } from '../../offline/offline-log.js';
 import { firstIncarnation, peerVersions } from '../../raft/types.js';
 import type { Replica } from '../../replica/replica.js';
 import type { Store } from '../../replica/store.js';
+import type { LogSettings } from '../../settings/log-settings.js';
+import { archiveOff } from '../../settings/options.js';
 
 const pageBytes = 4 * 2 ** 20;
+const archiveMoveMsMax = 10_000;
+const archivePollMs = 100;
 
 /** `source` is this node's replica of the log that the new one belongs to. Throws UNAVAILABLE while it lags. */
 export async function writeMachineLog(
@@ -62,6 +69,27 @@ export async function writeMachineLog(
       await removeAttempt(disk, directory);
     throw error;
   }
+}
+
+/**
+ * The copy reads evicted packs at the URL that its source records. If the operator has copied the archive elsewhere, that URL may be
+ * gone, and the source records the new one within moments. A move that takes longer is reading the old URL itself.
+ */
+export async function awaitArchiveMove(
+  { clock, settings }: { readonly clock: Clock; readonly settings: Pick<LogSettings, 'archive'> },
+  { control, identity }: Replica,
+  signal: AbortSignal,
+): Promise<void> {
+  const { archive: wanted = archiveOff } = settings;
+  const isMoving = (): boolean => {
+    const { committed } = control.store;
+    const { url, lineage } = committed.archive ?? {};
+    if (wanted === archiveOff || lineage !== identity.lineage || !isSeparating(committed))
+      return false;
+    return url !== wanted && url?.startsWith(namedLogArchive(wanted, '')) !== true;
+  };
+  const endMs = clock.monotonicMs() + archiveMoveMsMax;
+  while (isMoving() && clock.monotonicMs() < endMs) await sleep(clock, archivePollMs, signal);
 }
 
 /**
