@@ -21,6 +21,7 @@ import {
   planRecovery,
   recoverNode,
   recoverReplica,
+  retireForeignReplicas,
   selectLog,
   storedReplicas,
   systemDisk,
@@ -205,6 +206,9 @@ async function recoverNamedLogs(
     }
   }
   const isHeld = (name: string): boolean => replicas.some((replica) => replica.name === name);
+  // A damaged replica would stop the node. Its files are kept.
+  if (lacksMachines)
+    await retireForeignReplicas(systemDisk, { data, catalogue: [] }, machineLogName);
   return { named, lacksMachines, others: all ? others.filter((name) => !isHeld(name)) : others };
 }
 

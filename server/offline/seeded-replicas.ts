@@ -124,7 +124,7 @@ export async function addSeededReplica(
  */
 export async function retireForeignReplicas(
   disk: Disk,
-  { data, catalogue }: SeedTarget,
+  { data, catalogue }: Pick<SeedTarget, 'data' | 'catalogue'>,
   name: string,
 ): Promise<void> {
   for (const { key, directory, label } of await replicasIn(disk, data)) {

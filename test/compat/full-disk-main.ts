@@ -1,6 +1,6 @@
 /**
  * Opens a copy of a directory on a volume without free space, frees as much as the warning asks for, and writes a key.
- * It needs a mount namespace. The directory then holds the result, and standard output what happened, as JSON.
+ * It needs a mount namespace. DIRECTORY-waiting is its state while the disk was full. The directory then holds the result, and standard output what happened, as JSON.
  */
 import { execFileSync } from 'node:child_process';
 import { cpSync, mkdirSync, rmSync, statSync, truncateSync } from 'node:fs';
@@ -27,6 +27,11 @@ const opening = open({
 });
 const advice = /needs at least ([\d.]+) MiB of free space/;
 const [, neededMiB] = await until('the advice', () => advice.exec(warnings.join()));
+// The node is waiting, so a copy is what a kill would leave.
+cpSync(directory, `${original}-waiting`, {
+  recursive: true,
+  filter: (path) => !statSync(path).isSocket(),
+});
 truncateSync(filler, statSync(filler).size - Math.ceil(Number(neededMiB) * 2 ** 20));
 const loglog = await opening;
 await until('a write', () => loglog.keys.set('after', 'the full disk'));

@@ -5,10 +5,12 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import t from 'tap';
+import { quiet } from '../../common/logger.js';
+import { textOf } from '../streams/simulated-streams.js';
 import { sized } from '../support/sizes.js';
 import { temporaryDirectory } from '../support/temporary.js';
 import { canMount } from '../system/nemesis/namespace.js';
-import { current, isAtLeast, lastVersion, versions } from './releases.js';
+import { buildLastRelease, current, isAtLeast, lastVersion, versions } from './releases.js';
 import type { Jobs } from './stored-embedded.js';
 import { checkEmbedded } from './stored-embedded.js';
 import { expectedIn, unpack } from './stored-release.js';
@@ -29,6 +31,15 @@ for (const version of sized(['0.3.0', lastVersion] as const, embedded))
     const directory = join(root, 'embedded');
     t.match(await startOnFullDisk(directory, 256 * 1024), { value: 'the full disk' });
     await checkEmbedded(t, version, directory, await expectedIn<Jobs | null>(root, 'embedded'));
+    if (version !== lastVersion) return;
+    const { library } = await buildLastRelease(t);
+    const options = { segmentBytesMax: 256 * 1024, handleSignals: false, logger: quiet };
+    await using back = await library.open({ ...options, directory: `${directory}-waiting` });
+    t.equal(
+      await textOf(back.streams.read('orders/good')),
+      'first of orders/good, second',
+      'until there is space, the last release opens the data',
+    );
   });
 
 t.test('a new directory waits for the space that it names', { skip }, async (t) => {

@@ -77,6 +77,8 @@ t.test('a machine of the last release stops, and submits nothing to the old log'
   await using older = await previous.library.connect(cluster.addresses, patient);
   const options = { name: 'counter', apply: add, logger: quiet };
   await using machine = await previous.library.Machine.open(older, options);
+  // Without an entry before them, the old records are reclaimed, and the machine may find a trimmed log instead.
+  await older.append('entry');
   await machine.submit('1');
   const stopped = once(machine, 'stopped');
   await cluster.stop();
@@ -92,6 +94,7 @@ t.test('a machine of the last release stops, and submits nothing to the old log'
   t.equal(await moved.submit('1'), 2);
   await untilMoved(client, 'machine/counter');
   await t.rejects(previous.library.Machine.open(older, options), 'not even after the move');
+  await t.rejects(older.cursor('machine/counter').save(0), /upgrade this program/);
 });
 
 async function write(release: Release, options: object, text: string): Promise<number> {
