@@ -146,7 +146,16 @@ export async function regrow(site: Site, first: App): Promise<void> {
     await site.run(site.admin.changeMembers({ type: 'add', id: app.name, address }));
   }
   const voters = site.apps.map(({ name }) => name);
-  await site.run(site.admin.changeMembers({ type: 'voters', voters }, { timeoutMs: 60_000 }));
+  // A replica that has found the disk full is opened again later, and the operator repeats the command.
+  await site.cluster.until('the voters', () =>
+    site.run(site.admin.changeMembers({ type: 'voters', voters })).then(
+      () => true,
+      (error: Error) => {
+        assert.match(error.message, /log _machines cannot follow yet/);
+        return false;
+      },
+    ),
+  );
 }
 
 export async function adopt(site: Site): Promise<void> {
