@@ -38,6 +38,8 @@ import type { LogSettings } from '../../settings/log-settings.js';
 import { archiveOff } from '../../settings/options.js';
 
 const pageBytes = 4 * 2 ** 20;
+/** Besides the copy's own: two for the default log, which begins a segment first, and the two that machines leave free. */
+const startReserves = 4;
 const archiveMoveMsMax = 10_000;
 const archivePollMs = 100;
 
@@ -107,9 +109,10 @@ export async function awaitSpaceForCopy(
     if (reason !== null) logger.warn({ reason }, 'disk is full; waiting for space to start');
   });
   await space.retry(async () => {
-    const { directory } = store.files;
+    const { directory, format } = store.files;
     const ballastBytes = (await disk.lengthOf(join(directory, ballastName))) ?? 0;
-    const shortage = await shortageOf(disk, store, store.endOffset, ballastBytes);
+    const marginBytes = startReserves * reservedBytes(format.segmentBytesMax);
+    const shortage = await shortageOf(disk, store, store.endOffset, marginBytes - ballastBytes);
     if (shortage !== undefined) throw shortage;
   });
   // The node creates it again when the machines have moved.
@@ -120,11 +123,11 @@ async function shortageOf(
   disk: Disk,
   store: Store,
   end: number,
-  releasedBytes = 0,
+  extraBytes = 0,
 ): Promise<DiskError | undefined> {
   const { directory, format } = store.files;
   const neededBytes =
-    end - startOf(store) + 2 * reservedBytes(format.segmentBytesMax) - releasedBytes;
+    end - startOf(store) + 2 * reservedBytes(format.segmentBytesMax) + extraBytes;
   const freeBytes = await disk.freeBytes(directory);
   if (freeBytes >= neededBytes) return undefined;
   const sizes = `the node needs at least ${formatSize(neededBytes)} of free space, and has ${formatSize(freeBytes)}`;
