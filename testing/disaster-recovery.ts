@@ -138,19 +138,16 @@ export async function adoptMachineLog(
   node.address = `${address}-unreachable`;
   await startAlone(cluster, node);
   const list = () => clock.run(node.service.listLogs({ linearizable: true }, never));
-  await cluster.until('the replica of the reserved log', async () =>
-    (await list()).unregistered.some((replica) => replica.key === key),
-  );
-  const replaces = (await list()).machines?.key;
-  const change = { type: 'adopt', key, ...(replaces && { replaces }) } as const;
-  // The replica is listed before it has elected itself.
-  const adopt = (): Promise<boolean> =>
-    node.service.changeLogs({ change }, never).then(
-      () => true,
-      (error: unknown) => asLogLogError(error).code !== 'UNAVAILABLE' && Promise.reject(error),
-    );
-  await cluster.until('a leader of the reserved log', () => clock.run(adopt()));
-  await cluster.until('the adoption', async () => (await list()).machines?.state === 'ready');
+  await cluster.until('the adoption of the reserved log', async () => {
+    const { machines } = await list();
+    if (machines?.key === key) return machines.state === 'ready';
+    const change = { type: 'adopt', key, ...(machines && { replaces: machines.key }) } as const;
+    await clock.run(node.service.changeLogs({ change }, never)).catch((error: unknown) => {
+      // The replica has not elected itself yet, or the disk is full.
+      if (asLogLogError(error).retry === 'no') throw error;
+    });
+    return false;
+  });
   await clock.run(node.stop());
   node.address = address;
 }

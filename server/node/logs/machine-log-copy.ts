@@ -5,7 +5,10 @@
  * The identity is written last, and a directory without one is written again.
  */
 import { join } from 'node:path';
+import { sleep } from '../../../common/call-scope.js';
+import type { Clock } from '../../../common/clock.js';
 import type { Logger } from '../../../common/logger.js';
+import { namedLogArchive } from '../../../common/parse/archive-url.js';
 import { formatSize } from '../../../common/wording.js';
 import { LogLogError } from '../../../proto/errors.js';
 import { isProtected, referenceCursors } from '../../../proto/protective-cursors.js';
@@ -31,8 +34,14 @@ import { OfflineLog } from '../../offline/offline-log.js';
 import { firstIncarnation, peerVersions } from '../../raft/types.js';
 import type { Replica } from '../../replica/replica.js';
 import type { Store } from '../../replica/store.js';
+import type { LogSettings } from '../../settings/log-settings.js';
+import { archiveOff } from '../../settings/options.js';
 
 const pageBytes = 4 * 2 ** 20;
+/** Besides the copy's own: two for the default log, which begins a segment first, and the two that machines leave free. */
+const startReserves = 4;
+const archiveMoveMsMax = 10_000;
+const archivePollMs = 100;
 
 /** `source` is this node's replica of the log that the new one belongs to. Throws UNAVAILABLE while it lags. */
 export async function writeMachineLog(
@@ -65,6 +74,27 @@ export async function writeMachineLog(
 }
 
 /**
+ * The copy reads evicted packs at the URL that its source records. If the operator has copied the archive elsewhere, that URL may be
+ * gone, and the source records the new one within moments. A move that takes longer is reading the old URL itself.
+ */
+export async function awaitArchiveMove(
+  { clock, settings }: { readonly clock: Clock; readonly settings: Pick<LogSettings, 'archive'> },
+  { control, identity }: Replica,
+  signal: AbortSignal,
+): Promise<void> {
+  const { archive: wanted = archiveOff } = settings;
+  const isMoving = (): boolean => {
+    const { committed } = control.store;
+    const { url, lineage } = committed.archive ?? {};
+    if (wanted === archiveOff || lineage !== identity.lineage || !isSeparating(committed))
+      return false;
+    return url !== wanted && url?.startsWith(namedLogArchive(wanted, '')) !== true;
+  };
+  const endMs = clock.monotonicMs() + archiveMoveMsMax;
+  while (isMoving() && clock.monotonicMs() < endMs) await sleep(clock, archivePollMs, signal);
+}
+
+/**
  * Delays the start of a node whose default log has machines, until its disk can hold their copy. The node does not vote
  * meanwhile, so no version is raised by a quorum that could not complete the migration.
  */
@@ -79,9 +109,10 @@ export async function awaitSpaceForCopy(
     if (reason !== null) logger.warn({ reason }, 'disk is full; waiting for space to start');
   });
   await space.retry(async () => {
-    const { directory } = store.files;
+    const { directory, format } = store.files;
     const ballastBytes = (await disk.lengthOf(join(directory, ballastName))) ?? 0;
-    const shortage = await shortageOf(disk, store, store.endOffset, ballastBytes);
+    const marginBytes = startReserves * reservedBytes(format.segmentBytesMax);
+    const shortage = await shortageOf(disk, store, store.endOffset, marginBytes - ballastBytes);
     if (shortage !== undefined) throw shortage;
   });
   // The node creates it again when the machines have moved.
@@ -92,11 +123,11 @@ async function shortageOf(
   disk: Disk,
   store: Store,
   end: number,
-  releasedBytes = 0,
+  extraBytes = 0,
 ): Promise<DiskError | undefined> {
   const { directory, format } = store.files;
   const neededBytes =
-    end - startOf(store) + 2 * reservedBytes(format.segmentBytesMax) - releasedBytes;
+    end - startOf(store) + 2 * reservedBytes(format.segmentBytesMax) + extraBytes;
   const freeBytes = await disk.freeBytes(directory);
   if (freeBytes >= neededBytes) return undefined;
   const sizes = `the node needs at least ${formatSize(neededBytes)} of free space, and has ${formatSize(freeBytes)}`;
