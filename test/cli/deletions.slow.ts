@@ -11,7 +11,7 @@ import { resultOf, Shell } from './shell.js';
 
 const shell = new Shell();
 
-t.test('trim keeps the only copy of the keys, and its advice deletes the entries', async (t) => {
+t.test('trim deletes the entries, and keeps the only copy of the keys', async (t) => {
   const directory = await temporaryDirectory(t);
   const options = { directory, segmentBytesMax: 2 ** 18, logger: quiet };
   const data = ['--data', directory];
@@ -19,15 +19,20 @@ t.test('trim keeps the only copy of the keys, and its advice deletes the entries
   const { client, keys } = app.loglog;
   await keys.set('session', 'ada');
   for (let count = 0; count < 12; count += 1) await client.append(Buffer.alloc(2 ** 16));
-  const { status, stderr } = await shell.run(['trim', 'end', ...data]);
-  t.equal(status, 6);
-  t.match(stderr, /cursor "machine\/loglog\/jobs" .* the highest allowed offset is \d+/);
-  t.match((await shell.run(['trim', '99999999', ...data])).stderr, 'OFFSET_BEYOND_END');
+  t.ok((await shell.json('trim', 'end', ...data)).firstOffset > 2 ** 18);
 
-  await shell.output(['reclaim', ...data]);
-  const refused = await shell.run(['trim', 'end', '--json', ...data]);
-  const { end } = JSON.parse(refused.stderr).error;
-  t.ok((await shell.json('trim', String(end), ...data)).firstOffset > 12 * 2 ** 16);
+  const machines = ['--log', '_machines', ...data];
+  for (let count = 0; count < 12; count += 1) await keys.set('filler', Buffer.alloc(2 ** 16));
+  await until(
+    'a snapshot',
+    async () => ((await client.cursor('machine/loglog/jobs').position()) ?? 0) > 2 ** 18,
+  );
+  const { status, stderr } = await shell.run(['trim', 'end', ...machines]);
+  t.equal(status, 6);
+  t.match(stderr, /cursor "machine\/.* the highest allowed offset is \d+/);
+  t.match((await shell.run(['trim', '99999999', ...machines])).stderr, 'OFFSET_BEYOND_END');
+  const refused = await shell.run(['trim', 'end', '--json', ...machines]);
+  await shell.output(['trim', String(JSON.parse(refused.stderr).error.end), ...machines]);
   await app.close();
   for (const store of ['streams', 'jobs']) await rm(join(directory, store), { recursive: true });
   const rebuilt = await application(t, options);

@@ -169,6 +169,8 @@ t.test('spare space does not depend on how many logs each node has', async (t) =
     await cluster.sleep(15_000);
     await using streams = await Streams.open(cluster.client('gateway'));
     await streams.create('first');
+    // The followers of the new reserved log report their free space within a second.
+    await cluster.sleep(2000);
     t.equal(await codeOf(streams.append('first', Buffer.alloc(1000))), 'ok');
     const { spareBytes = 0 } = spaceIn(await client.log('_machines').status()) ?? {};
     t.ok(spareBytes > 900 * mebibyte, `${spareBytes} are spare`);

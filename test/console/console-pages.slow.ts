@@ -200,7 +200,7 @@ t.test('the console of a development cluster', { skip }, async (t) => {
     await page.getByLabel('Matches').getByRole('link').click();
     t.equal(await page.locator('aside pre').textContent(), `first ${markup}`);
 
-    await page.goto(`${url}#/log`);
+    await page.goto(`${url}#/log?name=_machines`);
     await page.getByText('streams: append chats/1').waitFor();
     await search('<img');
     await page.getByLabel('Matches').getByRole('link').click();

@@ -50,8 +50,8 @@ t.test('the console of an application', { skip }, async (t) => {
     );
   });
 
-  await t.test('the default log says what is reclaimed, and shows no values', async (t) => {
-    await page.goto(`${url}#/log`);
+  await t.test('the reserved log says what is reclaimed, and shows no values', async (t) => {
+    await page.goto(`${url}#/log?name=_machines`);
     t.match(
       await page.getByLabel('Reclaiming').textContent(),
       /removed automatically after the next snapshot/,

@@ -41,9 +41,11 @@ t.test(
     const shell = (script: string) =>
       new HostProcess(t, clone, [...enter, 'bash', '-eO', 'expand_aliases', '-c', script]);
     await writeFile(join(clone, 'orders.mjs'), program);
-    const order = async (launch: string) => {
+    const tea = '{"item":"tea"}\n';
+    /** `unread` has the entries that others have appended since the last run. */
+    const order = async (launch: string, unread = '') => {
       const process = shell(launch);
-      t.strictSame([await process.exited, process.output], [0, '{"item":"tea"}\n'], launch);
+      t.strictSame([await process.exited, process.output], [0, unread + tea], launch);
     };
     const append = async (text: string) => {
       const command = shell(`${commands.split('\n', 1).join('')}\nloglog append ${text}`);
@@ -53,16 +55,18 @@ t.test(
 
     const tail = shell(commands);
     await printed(tail, /^hello$/m);
-    await order(remote);
+    const first = 'one log\nthree nodes\nthe same bytes on each\nhello\n';
+    await order(remote, first);
     const leader = await printed(cluster, /^(n\d) leads/m);
     const pid = await printed(cluster, new RegExp(`^${leader} serves .* process (\\d+)`, 'm'));
     process.kill(Number(pid), 'SIGKILL');
     await append('later');
-    await order(remote);
-    await printed(tail, /^later\n/m);
-    const entries = 'one log\nthree nodes\nthe same bytes on each\nhello\nlater\n';
+    await order(remote, 'later\n');
+    await printed(tail, /^later\n.+\n/m);
+    const entries = `${first}${tea}later\n${tea}`;
     t.equal(tail.output.replace(/^\d+\n/, ''), entries);
 
+    await append('newest');
     await order(embedded);
     await order(embedded);
     const last = (flags: string) =>
@@ -75,7 +79,7 @@ t.test(
     );
     const named = last(await printed(ofCluster, /add (--cluster \S+)/));
     await named.exited;
-    t.equal(named.output, 'later\n');
+    t.equal(named.output, 'newest\n');
     const ofApplication = last(await printed(ofCluster, /add (--data [^\s;]+)/));
     await ofApplication.exited;
     t.match(ofApplication.output, /^\{"item":"tea"\}$/m, 'the advice works');

@@ -131,7 +131,7 @@ const onVolumes: Readonly<Record<string, Remedy>> = {
     await site.retry('loglog groups list');
     await using client = await connect(site.node('n1').address);
     await using streams = await Streams.open(client, { replica: false });
-    const read = async (name: string) => (await site.metric('n1', name)).get('') ?? NaN;
+    const read = async (name: string) => [...(await site.metric('n1', name)).values()][0] ?? NaN;
     const isFiring = async (): Promise<boolean> =>
       (await read(metric)) <= 0.75 * (await read('loglog_space_live_bytes'));
     let count = 0;
@@ -214,6 +214,7 @@ const remedies: Readonly<Record<string, Remedy>> = {
   async LogLogSpaceHeld(t, metric) {
     const { site, streams } = await startWithStreams(t, { 'segment-bytes': '1MiB' });
     await using client = await connect(site.node('n1').address);
+    await streams.create('first');
     await client.log('_machines').cursor('abandoned').save(0);
     for (let round = 0; round < 8; round++) {
       await streams.create('scratch');
@@ -341,7 +342,8 @@ const remedies: Readonly<Record<string, Remedy>> = {
   },
 
   async LogLogMachineLogNotReady(t, metric) {
-    const { site } = await startWithStreams(t);
+    const { site, streams } = await startWithStreams(t);
+    await streams.create('first');
     await untilMetric(site, ['n1'], metric, (value) => value === 1);
     await site.run(`loglog members add n2=${site.node('n2').peerAddress}`);
     await untilMetric(site, ['n1'], metric, (value) => value === 0);
