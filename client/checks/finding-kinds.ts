@@ -20,7 +20,7 @@ function notice(title: string, runbook: string): FindingKind {
 
 const diskFull = 'troubleshooting.md#disk-full';
 const failedReplica = 'troubleshooting.md#failed-replica-of-a-named-log';
-const machineLog = 'troubleshooting.md#reserved-log-is-not-ready';
+const machineLog = 'named-logs.md#the-reserved-log';
 const nonVoter = 'troubleshooting.md#host-does-not-vote';
 const groups = 'troubleshooting.md#consumer-group-behind';
 const keyLimit = 'troubleshooting.md#key-limit';
