@@ -154,6 +154,24 @@ const onVolumes: Readonly<Record<string, Remedy>> = {
     await site.healthy();
   },
 
+  async LogLogMachineLogNotReady(t, metric) {
+    const { site, streams } = await startWithStreams(t, { 'segment-bytes': '1MiB' });
+    await streams.create('large');
+    for (let count = 0; count < 20; count++) await streams.append('large', randomBytes(2 ** 20));
+    await untilMetric(site, ['n1'], metric, (value) => value === 1);
+    await site.run('mkdir n2; mount -t tmpfs -o size=24m volume n2');
+    t.teardown(() => site.run('umount --lazy n2'));
+    await site.add('n1', 'n2');
+    await untilMetric(site, ['n1'], metric, (value) => value === 0);
+    await untilCommand('the reason', async () => {
+      const { status, stdout } = await site.attempt('loglog status');
+      return status === 3 && /log _machines .* n2 lacks disk space/.test(String(stdout));
+    });
+    await site.run('mount -t tmpfs -o remount,size=256m volume n2');
+    await untilMetric(site, ['n1'], metric, (value) => value === 1);
+    await t.resolves(site.retry('loglog status'));
+  },
+
   async LogLogDiskFillsUp(t, metric) {
     const site = await startOnVolumes(t, 1);
     const isFiring = async (elapsedMs: number): Promise<boolean> => {
@@ -339,21 +357,6 @@ const remedies: Readonly<Record<string, Remedy>> = {
     await site.start('n1');
     await untilMetric(site, ['n1'], metric, (value) => value === 1);
     t.equal(await site.run('loglog cat --log audit --node n1 --timeout 1m'), 'first');
-  },
-
-  async LogLogMachineLogNotReady(t, metric) {
-    const { site, streams } = await startWithStreams(t);
-    await streams.create('first');
-    await untilMetric(site, ['n1'], metric, (value) => value === 1);
-    await site.run(`loglog members add n2=${site.node('n2').peerAddress}`);
-    await untilMetric(site, ['n1'], metric, (value) => value === 0);
-    t.match(await site.attempt('loglog status'), {
-      status: 3,
-      stdout: 'log _machines is still following',
-    });
-    await site.join('n1', 'n2');
-    await untilMetric(site, ['n1'], metric, (value) => value === 1);
-    await site.retry('loglog status');
   },
 
   async LogLogFollowerBehind(t, metric) {
