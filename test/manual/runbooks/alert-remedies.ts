@@ -3,6 +3,7 @@
  * and waits for the metric to recover. server/observe/prometheus.slow.ts checks the expressions themselves.
  */
 import { randomBytes } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import type { Test } from 'tap';
 import root from 'tap';
@@ -163,9 +164,10 @@ const onVolumes: Readonly<Record<string, Remedy>> = {
     t.teardown(() => site.run('umount --lazy n2'));
     await site.add('n1', 'n2');
     await untilMetric(site, ['n1'], metric, (value) => value === 0);
-    await untilCommand('the reason', async () => {
-      const { status, stdout } = await site.attempt('loglog status');
-      return status === 3 && /log _machines .* n2 lacks disk space/.test(String(stdout));
+    await sleep(2000);
+    t.match(await site.attempt('loglog status'), {
+      status: 3,
+      stdout: /log _machines .*n2 lacks disk space/,
     });
     await site.run('mount -t tmpfs -o remount,size=256m volume n2');
     await untilMetric(site, ['n1'], metric, (value) => value === 1);

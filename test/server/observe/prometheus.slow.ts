@@ -89,7 +89,7 @@ t.test('Prometheus accepts metrics, alerts and dashboard', { skip }, async (t) =
   const { query, rules } = await startPrometheus(t, targets);
 
   await until('a scrape of every replica', async () => {
-    const up = await query('sum(loglog_server_has_leader) == 7');
+    const up = await query('sum(loglog_server_has_leader) == 11');
     return (up?.data?.['result'] as unknown as readonly unknown[] | undefined)?.length === 1;
   });
   await until('an evaluation', async () => {
@@ -134,5 +134,5 @@ t.test('Prometheus accepts metrics, alerts and dashboard', { skip }, async (t) =
   await Promise.all(['n3', 'n4'].map((id) => cluster.stopNode(id)));
   await untilLeaderless('loglog (log orders)');
   await cluster.stopNode('n1');
-  await untilLeaderless('loglog', 'loglog (log orders)');
+  await untilLeaderless('loglog', 'loglog (log _machines)', 'loglog (log orders)');
 });

@@ -1,12 +1,15 @@
 /** Backups of a cluster that reclaims space. */
 import assert from 'node:assert/strict';
 import t from 'tap';
-import { restoreBackup } from '../../../server/offline/backup.js';
+import { runningSource } from '../../../cli/commands/backup/running-source.js';
+import { runBackup } from '../../../server/index.js';
 import { hasUnfinishedRun } from '../../../server/offline/backup-progress.js';
+import type { BackupUpdate } from '../../../server/offline/backup-update.js';
 import { recoverNode } from '../../../server/offline/lineage.js';
-import { storedReplicas } from '../../../server/offline/named-logs.js';
+import { recoverReplica, storedReplicas } from '../../../server/offline/named-logs.js';
 import { restoreAll } from '../../../server/offline/restore-logs.js';
 import { verifyDirectory } from '../../../server/offline/verify-directory.js';
+import { offlineEnvironment } from '../../../testing/disaster-recovery.js';
 import { MemoryDisk } from '../../../testing/memory-disk.js';
 import type { ClusterOptions } from '../../../testing/simulated-cluster.js';
 import { clusterName, directory, SimulatedCluster } from '../../../testing/simulated-cluster.js';
@@ -16,17 +19,36 @@ import { backUp } from '../../support/back-up.js';
 import { sized } from '../../support/sizes.js';
 
 const backup = '/backup';
+const smallSegmentBytes = 65_536;
 
+const machinesBackup = `${backup}/logs/_machines`;
+
+/** Returns the update of the default log. */
 const save = (site: Site, disk: MemoryDisk) => site.run(backUp(site.admin, backup, 10_000, disk));
+
+/** Backs up all logs, and returns the update of the reserved one. */
+async function saveMachines(site: Site, disk: MemoryDisk): Promise<BackupUpdate> {
+  const source = await site.run(
+    runningSource(site.admin, { host: 'test', type: 'cluster', location: 'cluster' }, 10_000),
+  );
+  const updates = new Map<string, BackupUpdate>();
+  const { clock } = site.admin.environment;
+  const { failures } = await site.run(
+    runBackup({ disk, clock }, source, backup, 'all', {
+      onCopied: async (_log, path, update) => void updates.set(path, update),
+    }),
+  );
+  assert.deepEqual([...failures], []);
+  return updates.get(machinesBackup) ?? assert.fail();
+}
 
 /** Verifies a backup, and returns another disk on which it is restored. */
 async function restoredDisk(site: Site, source: MemoryDisk, from = backup): Promise<MemoryDisk> {
-  const { clock, random } = site.cluster;
   const disk = new MemoryDisk();
   disk.restore(source.snapshot());
   assert.deepEqual((await verifyDirectory(disk, from)).problems, []);
-  const names = { id: 'n1', clusterName };
-  await site.run(restoreBackup({ disk, clock, random }, from, directory, names));
+  const request = { source: from, data: directory, id: 'n1', clusterName };
+  await site.run(restoreAll(offlineEnvironment(site.cluster, disk), request));
   return disk;
 }
 
@@ -40,23 +62,30 @@ async function moveOn(site: Site): Promise<void> {
   await site.pass(40_000);
 }
 
-async function trimToSnapshot(site: Site): Promise<number> {
-  const position = await site.run(site.admin.cursor('machine/streams').position());
-  return (await site.run(site.admin.trim(position ?? 0))).firstOffset;
+/** Trims the default log past its present end, without appending an entry. It needs small segments. */
+async function trimEntries({ admin, cluster }: Site): Promise<void> {
+  const trim = async (): Promise<void> => {
+    const { end } = await admin.end();
+    const cursor = admin.cursor('c'.repeat(250));
+    while ((await admin.end()).end < end + 2 * smallSegmentBytes) {
+      await cursor.save(end);
+      await cursor.remove();
+    }
+    assert.ok((await admin.trim((await admin.end()).end)).firstOffset > end);
+  };
+  await cluster.clock.run(trim());
 }
 
 /** A backup with the stream `old`, which the log has left behind. */
 async function leftBehind(hasOwnEntry = false, options: ClusterOptions = {}) {
-  const site = await Site.start(options);
+  const site = await Site.start(
+    hasOwnEntry ? { node: { segmentBytesMax: smallSegmentBytes } } : options,
+  );
   const disk = new MemoryDisk();
   if (hasOwnEntry) await site.run(site.admin.append('own'));
   await site.run(site.create('old', 'one'));
-  if (hasOwnEntry) {
-    await site.run(site.churn(1));
-    await site.run(site.gateway.parts.machine.snapshot());
-  }
   await save(site, disk);
-  if (hasOwnEntry) assert.ok((await trimToSnapshot(site)) > 0);
+  if (hasOwnEntry) await trimEntries(site);
   await site.run(site.create('new', 'two'));
   await moveOn(site);
   return { site, disk };
@@ -64,10 +93,10 @@ async function leftBehind(hasOwnEntry = false, options: ClusterOptions = {}) {
 
 t.test('a backup continues after reclaiming has passed its end', async (t) => {
   const { site, disk } = await leftBehind();
-  const { from, end, kept } = await save(site, disk);
+  const { from, end, kept } = await saveMachines(site, disk);
   t.ok(from > 1e6);
   t.equal(kept, undefined);
-  t.match(await save(site, disk), { from: end, end }, 'the next run is incremental');
+  t.match(await saveMachines(site, disk), { from: end, end }, 'the next run is incremental');
   const second = await restored(site, disk);
   t.same(await second.contents(), { old: 'one', new: 'two' });
   await moveOn(second);
@@ -80,13 +109,14 @@ t.test('a backup that is never left behind follows the live data', async (t) => 
   await site.run(site.create('live', 'one'));
   for (let round = 0; round < 5; round += 1) {
     await site.run(site.churn(3));
-    await site.run(site.admin.cursor('reader').save(await site.end()));
+    await site.run(site.log.cursor('reader').save(await site.end()));
     await site.run(site.gateway.parts.machine.snapshot());
-    const { end } = await save(site, disk);
+    const { end } = await saveMachines(site, disk);
     await site.pass(6000);
-    t.ok((await site.run(site.cluster.node('n1').status())).firstOffset <= end);
+    const [node] = (await site.run(site.log.status())).nodes;
+    t.ok(node?.reachable && node.firstOffset <= end);
   }
-  t.ok((await verifyDirectory(disk, backup)).bytes < 800_000);
+  t.ok((await verifyDirectory(disk, machinesBackup)).bytes < 800_000);
   t.same(await (await restored(site, disk)).contents(), { live: 'one' });
 });
 
@@ -103,21 +133,23 @@ t.test('entries that only the previous backup has are kept', async (t) => {
 });
 
 t.test('a gap with an entry of the application is an error', async (t) => {
-  const { site, disk } = await leftBehind();
+  const { site, disk } = await leftBehind(true);
   await site.run(site.admin.append('never backed up'));
-  await moveOn(site);
-  await site.run(site.gateway.parts.machine.snapshot());
-  await trimToSnapshot(site);
-  await moveOn(site);
+  await trimEntries(site);
   await t.rejects(save(site, disk), { code: 'OFFSET_TRIMMED' });
-  t.same(await (await restored(site, disk)).contents(), { old: 'one' });
+  const { admin, cluster } = await restored(site, disk);
+  t.same(textsOf(await cluster.clock.run(collect(admin.read()))), ['own']);
 });
 
 for (const hasOwnEntry of sized([true], [false, true])) {
   const what = hasOwnEntry ? 'set aside' : 'removed';
   t.test(`a crash or a full disk leaves a backup while the old one is ${what}`, async (t) => {
     const { site, disk: original } = await leftBehind(hasOwnEntry);
-    const ends = [(await verifyDirectory(original, backup)).endOffset, await site.end()];
+    const [replaced, log] = hasOwnEntry ? [backup, site.admin] : [machinesBackup, site.log];
+    const ends = [
+      (await verifyDirectory(original, replaced)).endOffset,
+      (await site.run(log.end())).end,
+    ];
     const copy = (): MemoryDisk => {
       const disk = new MemoryDisk();
       disk.restore(original.snapshot());
@@ -125,10 +157,10 @@ for (const hasOwnEntry of sized([true], [false, true])) {
     };
     const seen = new Set<number>();
     const check = async (disk: MemoryDisk): Promise<void> => {
-      seen.add((await verifyDirectory(disk, backup)).endOffset);
+      seen.add((await verifyDirectory(disk, replaced)).endOffset);
       await restoredDisk(site, disk);
       await save(site, disk);
-      assert.equal((await verifyDirectory(disk, backup)).endOffset, ends[1]);
+      assert.equal((await verifyDirectory(disk, replaced)).endOffset, ends[1]);
       const paths = disk.files().map(({ path }) => path);
       assert.ok(!paths.some((path) => path.includes('replacement')));
       const kept = /^\/backup\/before-\d+/m.exec(paths.join('\n'))?.[0];
@@ -166,7 +198,8 @@ t.test('a backup with only a part of a run is marked as unfinished', async (t) =
   const site = await Site.start({ node: { keepHistory: true } });
   const original = new MemoryDisk();
   const { end: before } = await save(site, original);
-  await site.run(site.churn(12));
+  for (let count = 0; count < 12; count += 1)
+    await site.run(site.admin.append('x'.repeat(100_000)));
   const { end: after } = await site.run(site.admin.end());
   let partial = 0;
   for (let nth = 1, isCut = true; isCut; nth += sized(nth, 7)) {
@@ -223,7 +256,10 @@ t.test('after a restore or a recovery, the backup of the earlier history is kept
   site.killGateway();
   await site.cluster.close();
   const survivor = nodes[0]?.disk ?? assert.fail();
-  await site.run(recoverNode({ disk: survivor, clock, random }, directory, 'n1', clusterName));
+  const environment = { disk: survivor, clock, random };
+  for (const replica of await site.run(storedReplicas(survivor, directory)))
+    await site.run(recoverReplica(environment, directory, replica, { id: 'n1', clusterName }));
+  await site.run(recoverNode(environment, directory, 'n1', clusterName));
   const recovered = await Site.from(survivor, site);
   await moveOn(recovered);
   t.ok((await recovered.localBytes()) < 200_000, 'the recovered cluster reclaims');
@@ -240,7 +276,7 @@ t.test('a crash leaves a whole backup while one history displaces another', asyn
   await site.run(saveAll(site, original));
   // The new history is longer, so the old end lies inside one of its batches.
   const fork = await restored(site, early);
-  await fork.run(fork.create('forked', 'two'.repeat(5000)));
+  await fork.run(fork.admin.append('two'.repeat(5000)));
   await fork.run(fork.admin.changeMembers({ type: 'finalize' }));
   await fork.run(fork.admin.logs.create('new'));
   const logsAfterRestore = async (source: MemoryDisk, path: string): Promise<string> => {
@@ -250,7 +286,10 @@ t.test('a crash leaves a whole backup while one history displaces another', asyn
     const environment = { disk, clock, random, openStore: () => assert.fail() };
     const request = { source: path, data: directory, id: 'n1', clusterName };
     assert.deepEqual((await fork.run(restoreAll(environment, request))).omitted, []);
-    return (await storedReplicas(disk, directory)).map(({ name }) => name).join();
+    return (await storedReplicas(disk, directory))
+      .map(({ name }) => name)
+      .filter((name) => name !== '_machines')
+      .join();
   };
   const seen = new Set<string>();
   for (let nth = 1, isCut = true; isCut; nth += sized(3, 1)) {
@@ -284,7 +323,7 @@ t.test('a slow backup of a busy cluster has a complete snapshot', async (t) => {
   const starts = new Set<number>();
   for (let round = 0; round < 2; round += 1) {
     await site.pass(2000);
-    starts.add((await save(site, disk)).from);
+    starts.add((await saveMachines(site, disk)).from);
     t.equal((await (await restored(site, disk)).contents())['live'], text);
   }
   busy.isOver = true;
@@ -308,14 +347,15 @@ t.test('a named log is followed too, and a new log of the same name is refused',
   await site.run(site.create('old', 'one'));
   await save(site, disk);
   await moveOn(site);
-  t.ok((await save(site, disk)).from > 1e6);
+  const { from, end } = await save(site, disk);
+  t.ok(from > 1e6);
   site.killGateway();
   await site.run(root.logs.delete('a'));
   await site.run(root.logs.create('a'));
   const again = await Site.on(cluster, 1, 'a');
   await moveOn(again);
   await t.rejects(save(again, disk), { code: 'WRONG_CLUSTER' });
-  t.same(await (await restored(site, disk)).contents(), { old: 'one' });
+  t.has(await verifyDirectory(disk, backup), { ok: true, endOffset: end });
 });
 
 t.test('the policy survives a restore if only a named log has machines', async (t) => {
