@@ -3,7 +3,6 @@
  * and waits for the metric to recover. server/observe/prometheus.slow.ts checks the expressions themselves.
  */
 import { randomBytes } from 'node:crypto';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import type { Test } from 'tap';
 import root from 'tap';
@@ -156,22 +155,20 @@ const onVolumes: Readonly<Record<string, Remedy>> = {
   },
 
   async LogLogMachineLogNotReady(t, metric) {
-    const { site, streams } = await startWithStreams(t, { 'segment-bytes': '1MiB' });
-    await streams.create('large');
-    for (let count = 0; count < 20; count++) await streams.append('large', randomBytes(2 ** 20));
-    await untilMetric(site, ['n1'], metric, (value) => value === 1);
-    await site.run('mkdir n2; mount -t tmpfs -o size=24m volume n2');
-    t.teardown(() => site.run('umount --lazy n2'));
-    await site.add('n1', 'n2');
+    const site = await startOnVolumes(t, 1, { streams: '127.0.0.1:0' });
+    await site.retry('loglog groups list');
+    await site.attempt('cat /dev/zero > n1/filler');
+    const append = 'loglog streams append first --create text/plain text --timeout 2s';
+    t.match(await site.attempt(append), { stderr: 'RESOURCE_EXHAUSTED' });
     await untilMetric(site, ['n1'], metric, (value) => value === 0);
-    await sleep(2000);
     t.match(await site.attempt('loglog status'), {
       status: 3,
-      stdout: /log _machines .*n2 lacks disk space/,
+      stdout: /log _machines on n1: .*ENOSPC/,
     });
-    await site.run('mount -t tmpfs -o remount,size=256m volume n2');
+    await site.run('rm n1/filler');
     await untilMetric(site, ['n1'], metric, (value) => value === 1);
-    await t.resolves(site.retry('loglog status'));
+    await site.retry(append);
+    await site.healthy();
   },
 
   async LogLogDiskFillsUp(t, metric) {
