@@ -21,7 +21,7 @@ const logger = {
   warn: (_: object, message: string) => void warnings.push(message),
   error: (_: object, message: string) => void warnings.push(message),
 };
-let application = await open({ directory, handleSignals: false, logger });
+const application = await open({ directory, handleSignals: false, logger });
 t.teardown(() => application.close());
 await application.streams.create('chat', { content: { text: 'hi' } });
 await application.keys.set('session/1', 'ada');

@@ -1,4 +1,5 @@
 /** `loglog status` and the console report the same problems and notices. */
+import assert from 'node:assert/strict';
 import t from 'tap';
 import { checkLogs } from '../../cli/commands/status/cluster-check.js';
 import { healthFailure } from '../../cli/commands/status/health-report.js';
@@ -156,7 +157,7 @@ t.test('no fault of the reserved log passes for health', async (t) => {
   await cluster.clock.run(cluster.sleep(5000));
   const status = await cluster.clock.run(admin.status());
   const healthy = await cluster.clock.run(checkLogs(admin, status, 3000));
-  const machines = machineLogIn(healthy)!;
+  const machines = machineLogIn(healthy) ?? assert.fail();
   const verdict = (check: Partial<LogsCheck>): unknown[] => {
     const changed = { ...healthy, ...check };
     return [
