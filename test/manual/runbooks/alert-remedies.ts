@@ -131,7 +131,7 @@ const onVolumes: Readonly<Record<string, Remedy>> = {
     await site.retry('loglog groups list');
     await using client = await connect(site.node('n1').address);
     await using streams = await Streams.open(client, { replica: false });
-    const read = async (name: string) => (await site.metric('n1', name)).get('') ?? NaN;
+    const read = async (name: string) => [...(await site.metric('n1', name)).values()][0] ?? NaN;
     const isFiring = async (): Promise<boolean> =>
       (await read(metric)) <= 0.75 * (await read('loglog_space_live_bytes'));
     let count = 0;
@@ -151,6 +151,23 @@ const onVolumes: Readonly<Record<string, Remedy>> = {
     while (count > 1) await streams.delete(`files/${--count}`);
     await untilCommand('the alert to end', async () => !(await isFiring()));
     await t.resolves(add());
+    await site.healthy();
+  },
+
+  async LogLogMachineLogNotReady(t, metric) {
+    const site = await startOnVolumes(t, 1, { streams: '127.0.0.1:0' });
+    await site.retry('loglog groups list');
+    await site.attempt('cat /dev/zero > n1/filler');
+    const append = 'loglog streams append first --create text/plain text --timeout 2s';
+    t.match(await site.attempt(append), { stderr: 'RESOURCE_EXHAUSTED' });
+    await untilMetric(site, ['n1'], metric, (value) => value === 0);
+    t.match(await site.attempt('loglog status'), {
+      status: 3,
+      stdout: /log _machines on n1: .*ENOSPC/,
+    });
+    await site.run('rm n1/filler');
+    await untilMetric(site, ['n1'], metric, (value) => value === 1);
+    await site.retry(append);
     await site.healthy();
   },
 
@@ -214,6 +231,7 @@ const remedies: Readonly<Record<string, Remedy>> = {
   async LogLogSpaceHeld(t, metric) {
     const { site, streams } = await startWithStreams(t, { 'segment-bytes': '1MiB' });
     await using client = await connect(site.node('n1').address);
+    await streams.create('first');
     await client.log('_machines').cursor('abandoned').save(0);
     for (let round = 0; round < 8; round++) {
       await streams.create('scratch');
@@ -338,20 +356,6 @@ const remedies: Readonly<Record<string, Remedy>> = {
     await site.start('n1');
     await untilMetric(site, ['n1'], metric, (value) => value === 1);
     t.equal(await site.run('loglog cat --log audit --node n1 --timeout 1m'), 'first');
-  },
-
-  async LogLogMachineLogNotReady(t, metric) {
-    const { site } = await startWithStreams(t);
-    await untilMetric(site, ['n1'], metric, (value) => value === 1);
-    await site.run(`loglog members add n2=${site.node('n2').peerAddress}`);
-    await untilMetric(site, ['n1'], metric, (value) => value === 0);
-    t.match(await site.attempt('loglog status'), {
-      status: 3,
-      stdout: 'log _machines is still following',
-    });
-    await site.join('n1', 'n2');
-    await untilMetric(site, ['n1'], metric, (value) => value === 1);
-    await site.retry('loglog status');
   },
 
   async LogLogFollowerBehind(t, metric) {
