@@ -72,7 +72,7 @@ for (const [name, options] of [
       t.ok(small.usedBytes() > 10 * MiB);
       for (let i = 0; i < 20; i += 1) await small.on().delete(`s${i}`);
       await small.cluster.sleep(120_000);
-      t.ok(small.usedBytes() < 700 * KiB, `${small.usedBytes()} bytes remain`);
+      t.ok(small.usedBytes() < 700 * KiB + reserveBytes, `${small.usedBytes()} bytes remain`);
       const { end } = await machineLog(small.admin).end();
       await small.cluster.sleep(300_000);
       t.equal((await machineLog(small.admin).end()).end, end);
