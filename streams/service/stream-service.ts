@@ -246,8 +246,8 @@ function reservedForSchedules(): Rejected {
 /** Any read makes a host look for the machine. An impaired one finds it by polling. Never rejects. */
 async function startOtherHosts({ client, node: own }: Host, signal: AbortSignal): Promise<void> {
   const listed = await client.logs.list({ linearizable: false, signal }).catch(() => undefined);
-  const { health } = (client[internal].knownMachineClient(listed?.machines) ?? client)[internal]
-    .view;
+  // The reserved log may be new, so its view knows less about the nodes.
+  const { health } = client[internal].view;
   const others = listed
     ? hostsOf(listed, streamsService).filter((node) => node !== own && !health.avoids(node))
     : [];
