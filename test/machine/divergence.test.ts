@@ -5,15 +5,16 @@ import { Machine } from '../../index.js';
 import { backUp, recover, restore, startAlone } from '../../testing/disaster-recovery.js';
 import { add, counters } from './machine-fixture.js';
 import { trimPastCursors } from '../support/trim-past-cursors.js';
-import { appendRecord, machineLog } from '../support/machine-log.js';
+import { appendRecord, machineLog, machineStatus } from '../support/machine-log.js';
 
 for (const how of ['restore', 'recover']) {
   t.test(`stores drop the commands that ${how} has lost`, async (t) => {
     const { cluster, run, open, logged } = await counters();
     const [running, early, late] = [await open('running'), await open('early'), await open('late')];
     for (let i = 0; i < 5; i += 1) await run(running.submit('1'));
-    await cluster.settled();
     const [node] = cluster.others(await cluster.leader());
+    const hasCommands = async () => (await machineStatus(node)).commitOffset >= running.applied;
+    await cluster.until('the follower to commit the commands', hasCommands);
     const backup = await backUp(cluster, node);
     node.crash();
     for (let i = 0; i < 5; i += 1) await run(running.submit('100'));
