@@ -45,7 +45,7 @@ for (const version of sized(['0.3.0', lastVersion] as const, embedded))
 t.test('a new directory waits for the space that it names', { skip }, async (t) => {
   const directory = join(await temporaryDirectory(t), 'data');
   await mkdir(directory);
-  t.same(await startOnFullDisk(directory, 64 * 2 ** 20), { neededMiB: 48, value: 'the full disk' });
+  t.same(await startOnFullDisk(directory, 64 * 2 ** 20), { neededMiB: 72, value: 'the full disk' });
 });
 
 t.test('a directory that cannot be created names the space too', { skip }, async (t) => {

@@ -29,13 +29,17 @@ export function nextFence({ loglog }: Application): Promise<number> {
 }
 
 /** Adds and removes large jobs until no node has the present end of the log on its disk. */
-export async function churnUntilReclaimed(client: Client, scratch: Queue): Promise<void> {
-  const { end } = await machineLog(client).end();
+export async function churnUntilReclaimed(
+  client: Client,
+  scratch: Queue,
+  log = machineLog(client),
+): Promise<void> {
+  const { end } = await log.end();
   await until(`the removal of offset ${end}`, async () => {
     await scratch.addBulk(bulkOf(2, 'x'.repeat(200_000)));
     await scratch.drain();
     await sleep(200);
-    const { nodes } = await machineLog(client).status();
+    const { nodes } = await log.status();
     return nodes.every(
       (node) => node.reachable && (node.archive?.localOffset ?? node.firstOffset) > end,
     );
