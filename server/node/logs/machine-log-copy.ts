@@ -126,11 +126,11 @@ async function shortageOf(
   extraBytes = 0,
 ): Promise<DiskError | undefined> {
   const { directory, format } = store.files;
-  const neededBytes =
-    end - startOf(store) + 2 * reservedBytes(format.segmentBytesMax) + extraBytes;
+  const neededBytes = end - startOf(store) + 2 * reservedBytes(format.segmentBytesMax) + extraBytes;
   const freeBytes = await disk.freeBytes(directory);
   if (freeBytes >= neededBytes) return undefined;
-  const sizes = `the node needs at least ${formatSize(neededBytes)} of free space, and has ${formatSize(freeBytes)}`;
+  // Rounded up, so that freeing this much suffices.
+  const sizes = `the node needs at least ${Math.ceil(neededBytes / 2 ** 20)} MiB of free space, and has ${formatSize(freeBytes)}`;
   return new DiskError(
     'ENOSPC',
     `streams, keys, jobs and state machines must be copied to a log of their own; ${sizes}`,
