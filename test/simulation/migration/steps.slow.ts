@@ -102,10 +102,7 @@ t.test('without space for the copy, a node names it, and raises no version', asy
   for (const disk of disks) disk.roomBytes = disk.usedBytes + 400_000;
   site.start();
   await site.pass(30_000);
-  t.match(
-    site.warnings[0],
-    /waiting for space to start.*needs at least 5\d\d(\.\d)? KiB of free space/,
-  );
+  t.match(site.warnings[0], /waiting for space to start.*needs at least 2 MiB of free space/);
   t.same(segments(), [false, false, false]);
   for (const disk of disks) disk.roomBytes = disk.usedBytes + 2_000_000;
   t.same(await site.run(site.linesOf('m')), site.old.lines.get('m'));
