@@ -228,10 +228,12 @@ t.test('after a restore or a recovery, the backup of the earlier history is kept
   const [fork, rival] = [await restored(site, disk), await restored(site, disk)];
   await fork.run(fork.create('forked', 'three'));
   for (const each of [fork, rival]) await moveOn(each);
-  const { kept } = await save(fork, disk);
-  t.match(kept, /^\/backup\/previous-\d{4}-\d\d-\d\d-\d+$/, 'restored at its end');
+  // The default log continues its backup, but reclaiming has passed the end of the reserved one.
+  const { endOffset } = await verifyDirectory(disk, machinesBackup);
+  const { kept = '' } = await saveMachines(fork, disk);
+  t.match(kept, /^\/backup\/logs\/_machines\/previous-\d{4}-\d\d-\d\d-\d+$/, 'restored at its end');
   t.same(await contentsIn(disk), { old: 'one', forked: 'three' });
-  t.same(await contentsIn(disk, kept), { old: 'one' });
+  t.has(await verifyDirectory(disk, kept), { ok: true, endOffset });
   t.equal((await save(fork, disk)).kept, undefined);
   t.ok((await save(rival, disk)).kept);
   t.same(await contentsIn(disk), { old: 'one' });
@@ -263,7 +265,7 @@ t.test('after a restore or a recovery, the backup of the earlier history is kept
   const recovered = await Site.from(survivor, site);
   await moveOn(recovered);
   t.ok((await recovered.localBytes()) < 200_000, 'the recovered cluster reclaims');
-  t.ok((await save(recovered, last)).kept, 'recovered');
+  t.ok((await saveMachines(recovered, last)).kept, 'recovered');
   t.same(await contentsIn(last), { old: 'one', new: 'two' });
 });
 
