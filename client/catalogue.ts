@@ -56,6 +56,11 @@ export async function changeLog(
 
 /** A node hides the logs that a client may not use, so it never sees their names and logs no denial. */
 export function unknownLog(name: string): LogLogError {
+  if (name === machineLogName)
+    return new LogLogError(
+      'UNKNOWN_LOG',
+      `log ${name} does not exist until a stream, key, job or state machine is used`,
+    );
   const message = `log ${name} does not exist, or this client has no permission for it; see 'loglog logs list'; in an access file or JWT, names are exact, and a prefix ends in *`;
   return new LogLogError('UNKNOWN_LOG', message);
 }

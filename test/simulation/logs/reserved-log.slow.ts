@@ -146,3 +146,15 @@ t.test('no operator moves, limits or deletes it, and no other log takes its name
   t.same((await site.run(logs.list())).logs, []);
   await use();
 });
+
+t.test('the cursor of a machine takes no offset of the default log', async (t) => {
+  const { site, admin, use } = await start(t, {});
+  for (let i = 0; i < 10; i += 1) await use();
+  const cursor = admin.cursor('machine/m');
+  const { end } = await site.run(admin.end());
+  await t.rejects(site.run(cursor.save(end)), /take the offset from client.log\('_machines'\)/);
+  await use();
+  const own = await site.run(admin.log('_machines').end());
+  await site.run(cursor.save(own.end));
+  t.equal(await site.run(cursor.position()), own.end);
+});
