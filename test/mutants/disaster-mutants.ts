@@ -28,7 +28,7 @@ export const disasterMutations: readonly Mutation[] = [
     'checkComplete',
   ]),
   breaks(kept, 'shard-store-rewound', 'recovers a replica that has less than its store', [
-    'store.applied > endOffset && !lineagesDiffer(store.lineage, lineage)',
+    'store.applied > endOffset && isSameHistory',
     'false',
   ]),
   breaks(kept, 'unserved-shard-removed', 'deletes the store of a shard that no node serves', [
