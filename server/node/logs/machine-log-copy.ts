@@ -11,7 +11,7 @@ import type { Logger } from '../../../common/logger.js';
 import { namedLogArchive } from '../../../common/parse/archive-url.js';
 import { formatSize } from '../../../common/wording.js';
 import { LogLogError } from '../../../proto/errors.js';
-import { isProtected, referenceCursors } from '../../../proto/protective-cursors.js';
+import { isProtected } from '../../../proto/protective-cursors.js';
 import { oldestPeerVersion } from '../../../proto/versions.js';
 import type { Disk } from '../../disk/disk.js';
 import { DiskError } from '../../disk/disk.js';
@@ -180,9 +180,10 @@ async function copy(
   const { store, history, trimmer } = control;
   const { archive, cursors, firstOffset } = store.committed;
   const start = startOf(store);
-  // Older packs are only in the source's archive. The new log copies them from there, as a restored one does.
+  // Older packs are only in the source's archive, and so is the start of a machine that a read-only client has created. The new
+  // log copies them from there, as a restored one does.
   const isEvicted = ([name, offset]: readonly [string, number]): boolean =>
-    referenceCursors.test(name) && Math.max(offset, firstOffset) < start;
+    isProtected(name) && Math.max(offset, firstOffset) < start;
   const keepsArchive = archive !== null && [...cursors].some(isEvicted);
   const batches: OwnBatch[] = [['archive', archiveBody(keepsArchive ? archive : null)]];
   if (start > 0) {

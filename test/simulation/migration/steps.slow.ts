@@ -205,6 +205,23 @@ t.test('the default log holds evicted packs until the new log has copied them', 
   t.equal(await packs(), `${pack.offset} stands for a pack`);
 });
 
+t.test('a machine whose cursor is in the archive keeps its commands', async (t) => {
+  const site = await running(t, { node: { archive, retainBytes: 65_536 } });
+  for (let i = 0; i < 20; i += 1) await site.run(site.admin.append(Buffer.alloc(20_000)));
+  await site.pass(15_000);
+  t.ok(((await site.cluster.node('n1').status()).archive?.localOffset ?? 0) > 0);
+  await site.mix(directory, (log) => {
+    commands(log, 3);
+    // A client without the permission to append creates it there.
+    log.cursor('machine/m', 0);
+  });
+  site.start();
+  t.same(await site.run(site.linesOf('m')), site.old.lines.get('m'));
+  await site.pass(30_000);
+  t.same(await site.run(site.cursorNames()), []);
+  t.same(await site.run(site.linesOf('m')), site.old.lines.get('m'));
+});
+
 t.test('a named log keeps its machines, unless it has entries too', async (t) => {
   for (const name of ['pure', 'orders', 'o'.repeat(63)]) {
     const site = await running(t, {});
