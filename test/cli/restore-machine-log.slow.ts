@@ -159,6 +159,19 @@ t.test('a node that has lost it is refused, and then salvaged or given up', asyn
   t.same(await contentsOf('given-up'), ['later', undefined]);
 });
 
+t.test('a single node does not start without its directory, and says what to do', async (t) => {
+  for (const name of ['no-identity', 'no-logs']) await copy('shop', name);
+  await rm(join(await replicaIn('no-identity'), 'identity'));
+  await rm(at('no-logs/logs'), { recursive: true });
+  await copy('no-logs', 'no-backup');
+  for (const name of ['no-identity', 'no-logs', 'no-backup'])
+    await t.rejects(contentsOf(name), { code: 'DATA_CORRUPT', message: /--log _machines/ }, name);
+  await shell.output(['restore', at('backup'), '--log=_machines', ...onNode('no-logs')]);
+  t.same(await contentsOf('no-logs'), ['later', 'saved']);
+  await shell.output(['salvage', at('no-backup/jobs'), '--log=_machines', ...onNode('no-backup')]);
+  t.same(await contentsOf('no-backup'), ['later', 'later']);
+});
+
 t.test('in a cluster, it decides a survey, and is no replica of a named log', async (t) => {
   const cluster = await EmbeddedCluster.start(t, 3);
   const client = await cluster.client();

@@ -9,7 +9,7 @@ import type { ReplicaReport } from '../../peers/host-report.js';
 import { CommitConflict } from '../../replica/commit-conflict.js';
 import { isSameRetention } from './catalogue-changes.js';
 import type { ReplicaContext } from './running-replica.js';
-import { isMachineLog } from '../../../proto/machine-log.js';
+import { isMachineLog, machineLogName } from '../../../proto/machine-log.js';
 import type { Replica } from '../../replica/replica.js';
 import { awaitArchiveMove, writeMachineLog } from './machine-log-copy.js';
 import { RunningReplica } from './running-replica.js';
@@ -166,6 +166,7 @@ export class HostedReplica {
     const { running } = this;
     if (record && running && !isSameRetention(record.retention, running.retention))
       await this.#close();
+    if (running === undefined) await this.#checkNotLost(record ?? this.#label?.record);
     try {
       if (record !== undefined) await this.#saveLabel(record);
     } finally {
@@ -173,6 +174,18 @@ export class HostedReplica {
       if (this.running === undefined && this.#label !== undefined)
         await this.#open(this.#label, record);
     }
+  }
+
+  /** Without a replica on another node, an empty one of the reserved log would wait forever to be admitted. */
+  async #checkNotLost(record: LogRecord | undefined): Promise<void> {
+    const { disk, catalogue } = this.#context;
+    if (record?.name !== machineLogName || !isSettled(record, catalogue.epoch)) return;
+    if (record.holders.length > 1 || (await hasIdentity(disk, this.#directory))) return;
+    const message =
+      `${this.#directory} is missing or has lost its identity, and no other node has its streams, keys, jobs and state machines; ` +
+      `put it back, or restore a backup or an archive with 'loglog restore --log ${machineLogName}'; ` +
+      `without one, save the stores with 'loglog salvage --log ${machineLogName}'`;
+    throw new LogLogError('DATA_CORRUPT', message);
   }
 
   async #saveLabel(record: LogRecord): Promise<void> {
