@@ -89,7 +89,8 @@ t.test('--log _machines rewinds only the keys, and keeps later shards reachable'
 t.test('--log _default keeps the keys, also from a backup that predates them', async (t) => {
   for (const [backup, entry] of Object.entries({ backup: 'saved', entries: 'unused' })) {
     await copy('shop/logs', `${entry}/logs`);
-    await shell.output(['restore', at(backup), '--log=_default', ...onNode(entry)]);
+    const report = await shell.output(['restore', at(backup), '--log=_default', ...onNode(entry)]);
+    t.notMatch(report, 'keys and sessions are back');
     t.same(await contentsOf(entry), [entry, 'later']);
   }
 });

@@ -36,7 +36,9 @@ export function reportDirectory(
     `restored ${data} as node ${id} of cluster ${clusterName}, as of ${result.time ?? 'the last backup'}`,
     contents ? counts.join(', ') : `only the default log, up to offset ${restored.endOffset}`,
     ...archiveLines(source, restored).slice(1),
-    'later changes are undone: deleted keys and sessions are back, and jobs that have finished since run again',
+    contents
+      ? 'later changes are undone: deleted keys and sessions are back, and jobs that have finished since run again'
+      : 'later changes of that log are undone',
   );
 }
 
