@@ -1,7 +1,9 @@
 /** `loglog verify` for the default log, one named log or all logs of an archive, a backup or a stopped node. */
 import { join, relative } from 'node:path';
 import { LogLogError } from '../../proto/errors.js';
+import { hasIdentity } from '../identity/identity.js';
 import type { LogRecord } from '../log/catalogue.js';
+import { findRecord } from '../log/catalogue.js';
 import { enclosingBackup } from './backup-replacement.js';
 import type { SourceEnvironment, Track } from './log-sources.js';
 import { missingLogReason, otherLog, sourceAt, storedLogs, untracked } from './log-sources.js';
@@ -92,7 +94,9 @@ async function* withNamedLogs(
 ): AsyncGenerator<VerifiedLog> {
   const required = examined.flatMap(requiredLogs);
   // After the default log, so that a running cluster has had the most time to archive a new log.
-  const stored = await logsOfSource(environment, source, required);
+  const stored: StoredLog[] = [];
+  for (const log of await logsOfSource(environment, source, required))
+    if (!(await isUnfinished(environment, log, examined))) stored.push(log);
   const names = namesOf([...required, ...stored]);
   const listed = namesOf(examined.flatMap(({ catalogue }) => logsInCatalogue(catalogue)));
   yield { ...root, unchecked: listed.filter((name) => !names.includes(name)) };
@@ -131,6 +135,18 @@ async function logsOfSource(
   const stored = await storedLogs(environment, source);
   if ((await enclosingBackup(environment.disk, source)) === undefined) return stored;
   return stored.filter((log) => listed.some(({ name }) => name === log.name));
+}
+
+/** Whether the node stopped while it was creating this replica, as in a migration. Its next start writes it again. */
+async function isUnfinished(
+  { disk }: SourceEnvironment,
+  { key = '', location }: StoredLog,
+  examined: readonly Examined[],
+): Promise<boolean> {
+  const isCreating = examined.some(
+    ({ catalogue }) => findRecord(catalogue, key)?.state === 'creating',
+  );
+  return isCreating && !(await hasIdentity(disk, location));
 }
 
 /** A node has only the logs that are placed on it. */

@@ -4,6 +4,7 @@ import t from 'tap';
 import type { Test } from 'tap';
 import { internal } from '../../../client/internal.js';
 import { KeyValueStore } from '../../../machine/store/key-value-store.js';
+import { verifyWholeDirectory } from '../../../server/offline/verify-logs.js';
 import { MemoryStateDisk } from '../../../testing/memory-state-disk.js';
 import type { ClusterOptions } from '../../../testing/simulated-cluster.js';
 import { directory } from '../../../testing/simulated-cluster.js';
@@ -89,6 +90,20 @@ t.test(
     t.same((await site.run(opened)).store.get('lines'), site.old.lines.get('m'));
   },
 );
+
+t.test('an interrupted copy is not reported as damage', async (t) => {
+  const site = await lastRelease(t, { size: 1, diskDelayMs: () => 5 });
+  const { cluster } = site;
+  const node = cluster.node('n1');
+  site.start();
+  await cluster.until('a copy', () => hasCopy(node));
+  node.kill();
+  t.notOk(node.disk.files().some(({ path }) => /\/logs\/.*\/identity$/.test(path)));
+  const environment = { disk: node.disk, clock: cluster.clock, openStore: () => assert.fail() };
+  t.same((await site.run(verifyWholeDirectory(environment, directory))).problems, []);
+  site.start();
+  t.same(await site.run(site.linesOf('m')), site.old.lines.get('m'));
+});
 
 t.test('without space for the copy, a node names it, and raises no version', async (t) => {
   const site = await lastRelease(t, {});
