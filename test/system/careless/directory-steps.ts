@@ -4,6 +4,8 @@ import { mkdtemp, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual, promisify } from 'node:util';
+import { isShardName } from '../../../common/stream-names.js';
+import { storedReplicas, systemDisk } from '../../../server/index.js';
 import { contentsOf, loglogCommand } from '../../embed/directory/user-process.js';
 import { until } from '../../support/host-process.js';
 import type { Actor } from './actor.js';
@@ -141,10 +143,12 @@ export async function loseShardLogs(site: Site): Promise<void> {
   await sleep(2500);
   await site.ledger.discard(kept, async () => {
     await site.stopAll();
-    await shell('rm -r "$1/logs"', directory);
+    const replicas = await storedReplicas(systemDisk, directory);
+    for (const { name, location } of replicas)
+      if (isShardName(name)) await rm(location, { recursive: true });
     await site.heal();
     await until('empty replicas', () =>
-      promisify(execFile)('sh', ['-c', 'test $(ls logs/*/identity | wc -l) = 2'], {
+      promisify(execFile)('sh', ['-c', `test $(ls logs/*/identity | wc -l) = ${replicas.length}`], {
         cwd: directory,
       }),
     );
