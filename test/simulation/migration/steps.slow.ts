@@ -4,6 +4,7 @@ import t from 'tap';
 import type { Test } from 'tap';
 import { internal } from '../../../client/internal.js';
 import { KeyValueStore } from '../../../machine/store/key-value-store.js';
+import { verifyWholeDirectory } from '../../../server/offline/verify-logs.js';
 import { MemoryStateDisk } from '../../../testing/memory-state-disk.js';
 import type { ClusterOptions } from '../../../testing/simulated-cluster.js';
 import { directory } from '../../../testing/simulated-cluster.js';
@@ -89,6 +90,20 @@ t.test(
     t.same((await site.run(opened)).store.get('lines'), site.old.lines.get('m'));
   },
 );
+
+t.test('an interrupted copy is not reported as damage', async (t) => {
+  const site = await lastRelease(t, { size: 1, diskDelayMs: () => 5 });
+  const { cluster } = site;
+  const node = cluster.node('n1');
+  site.start();
+  await cluster.until('a copy', () => hasCopy(node));
+  node.kill();
+  t.notOk(node.disk.files().some(({ path }) => /\/logs\/.*\/identity$/.test(path)));
+  const environment = { disk: node.disk, clock: cluster.clock, openStore: () => assert.fail() };
+  t.same((await site.run(verifyWholeDirectory(environment, directory))).problems, []);
+  site.start();
+  t.same(await site.run(site.linesOf('m')), site.old.lines.get('m'));
+});
 
 t.test('without space for the copy, a node names it, and raises no version', async (t) => {
   const site = await lastRelease(t, {});
@@ -203,6 +218,23 @@ t.test('the default log holds evicted packs until the new log has copied them', 
   for (const node of cluster.founders) node.kill();
   site.start();
   t.equal(await packs(), `${pack.offset} stands for a pack`);
+});
+
+t.test('a machine whose cursor is in the archive keeps its commands', async (t) => {
+  const site = await running(t, { node: { archive, retainBytes: 65_536 } });
+  for (let i = 0; i < 20; i += 1) await site.run(site.admin.append(Buffer.alloc(20_000)));
+  await site.pass(15_000);
+  t.ok(((await site.cluster.node('n1').status()).archive?.localOffset ?? 0) > 0);
+  await site.mix(directory, (log) => {
+    commands(log, 3);
+    // A client without the permission to append creates it there.
+    log.cursor('machine/m', 0);
+  });
+  site.start();
+  t.same(await site.run(site.linesOf('m')), site.old.lines.get('m'));
+  await site.pass(30_000);
+  t.same(await site.run(site.cursorNames()), []);
+  t.same(await site.run(site.linesOf('m')), site.old.lines.get('m'));
 });
 
 t.test('a named log keeps its machines, unless it has entries too', async (t) => {
