@@ -118,7 +118,7 @@ export class LogState {
     return this.#fields.lastTimeMs;
   }
 
-  /** End of the last data batch; 0 if there is none. */
+  /** End of the last data batch, apart from the records of machines that have left; 0 if there is none. */
   get dataEnd(): number {
     return this.#fields.dataEnd;
   }
@@ -233,6 +233,7 @@ export class LogState {
     fields.cursors = cursorsWith(role, fields.cursors);
     // A copy of the default log has inherited it.
     if (role.holds === 'machines') fields.catalogue = [];
+    else if (fields.dataEnd <= role.recordsEnd) fields.dataEnd = role.entriesEnd ?? fields.dataEnd;
   }
 
   clone(): LogState {

@@ -1,4 +1,6 @@
 /** Tells an application's entries from the records that a release before 0.13.0 has written between them. */
+import type { Batch } from '../../proto/batch.js';
+import { entriesOf } from '../../proto/entries.js';
 import { BatchReader } from '../../proto/batch-reader.js';
 import { entryLengthBytes } from '../../proto/limits.js';
 import { machineNameIn } from '../../proto/machine-entries.js';
@@ -24,4 +26,12 @@ function hasEntry({ kind, bytes, bodyAt, endAt }: BatchReader, cursors: Cursors)
     at = end;
   }
   return false;
+}
+
+/** Returns the end offset of the last entry that a reader gets of these batches. */
+export function lastEntryEndIn(batches: readonly Batch[]): number | undefined {
+  const entries = batches.flatMap((batch) =>
+    batch.header.kind === 'data' ? [...entriesOf(batch)] : [],
+  );
+  return entries.findLast(({ data }) => machineNameIn(data) === undefined)?.end;
 }

@@ -28,6 +28,8 @@ export interface EntriesRole {
   readonly recordsEnd: number;
   /** Set once the new log is complete and the machines' cursors are gone: the records that no entry precedes. */
   readonly obsolete?: ReclaimedRange;
+  /** Set with `obsolete`. There is no entry from here to `recordsEnd`, so the records there do not fail a condition. */
+  readonly entriesEnd?: number;
 }
 
 interface RoleState {
@@ -95,7 +97,7 @@ export function roleIn(body: Buffer): Role {
 
 /** Throws DATA_CORRUPT. */
 export function roleFromJson(value: unknown): Role {
-  const { holds, copied, recordsEnd, obsolete } = asFields(value, "the log's role");
+  const { holds, copied, recordsEnd, obsolete, entriesEnd } = asFields(value, "the log's role");
   const countIn = (part: unknown, name: string): number =>
     asCount(asFields(part, "a part of the log's role")[name], `the log's role: ${name}`);
   if (holds === 'machines') {
@@ -109,6 +111,9 @@ export function roleFromJson(value: unknown): Role {
     recordsEnd: asCount(recordsEnd, "the log's role: recordsEnd"),
     ...(obsolete !== undefined && {
       obsolete: { from: countIn(obsolete, 'from'), to: countIn(obsolete, 'to') },
+    }),
+    ...(entriesEnd !== undefined && {
+      entriesEnd: asCount(entriesEnd, "the log's role: entriesEnd"),
     }),
   };
 }

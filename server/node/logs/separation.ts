@@ -21,7 +21,8 @@ import { machineLogOf } from '../../../proto/machine-log.js';
 import { coversGap } from '../../../proto/space.js';
 import { oldestPeerVersion } from '../../../proto/versions.js';
 import { findByName, isSettled } from '../../log/catalogue.js';
-import { findEntryIn } from '../../log/old-records.js';
+import { findEntryIn, lastEntryEndIn } from '../../log/old-records.js';
+import { batchesOf } from '../../log/recent.js';
 import type { EntriesRole } from '../../log/role.js';
 import { hasLeavingMachines } from '../../log/role.js';
 import type { Replica } from '../../replica/replica.js';
@@ -116,7 +117,10 @@ export class Separation {
     const { store, orderer } = replica.control;
     const from = store.log.firstOffset;
     const to = Math.min(role.recordsEnd, await this.#findEntry(term, from, role.recordsEnd));
-    await orderer.role({ ...role, obsolete: { from, to } });
+    const { space } = store.committed;
+    const earlierEnd = space !== null && coversGap(space, from, from) ? space.from : from;
+    const entriesEnd = (await this.#findLastEntry(term, to, role.recordsEnd)) ?? earlierEnd;
+    await orderer.role({ ...role, obsolete: { from, to }, entriesEnd });
     logger.info({ to: machineLogOf(name) }, 'the state machines have moved');
   }
 
@@ -138,6 +142,24 @@ export class Separation {
       offset = page.next;
     }
     return offset;
+  }
+
+  /** Returns the end of the last entry in a range of the local log. It reads the segments from the last one back. */
+  async #findLastEntry(term: number, start: number, end: number): Promise<number | undefined> {
+    const { store, history } = this.#log.replica.control;
+    const bounds = [start, ...store.log.segments.filter((base) => base > start && base < end), end];
+    let found: number | undefined;
+    for (let at = bounds.length - 1; at > 0 && found === undefined; at -= 1) {
+      const [from = end, to = end] = bounds.slice(at - 1);
+      for (let offset = from; offset < to;) {
+        const page = await history.read(offset, pageBytes, to);
+        await new Promise<void>((resolve) => this.#parts.clock.soon(resolve));
+        this.#checkLeading(term);
+        found = lastEntryEndIn(batchesOf(page)) ?? found;
+        offset = page.next;
+      }
+    }
+    return found;
   }
 
   #checkLeading(term: number): void {

@@ -274,3 +274,24 @@ t.test('a named log keeps its machines, unless it has entries too', async (t) =>
     );
   }
 });
+
+t.test('old records fail no condition, but old entries do', async (t) => {
+  for (const hasEntries of [true, false]) {
+    const ends = [0];
+    const site = await lastRelease(t, {}, (log) => {
+      for (const text of hasEntries ? ['first', 'last'] : []) {
+        commands(log, 20);
+        log.entry(text);
+        ends.push(log.end);
+      }
+      commands(log, 40);
+    });
+    site.start();
+    await site.pass(20_000);
+    const append = (expect = 0) => site.run(site.admin.append('next', { expect }));
+    const last = ends.pop();
+    for (const end of ends) await t.rejects(append(end), { code: 'CONDITION_FAILED', end: last });
+    await t.resolves(append(last));
+    await t.rejects(append(last), { code: 'CONDITION_FAILED' });
+  }
+});
