@@ -58,7 +58,7 @@ t.test('help lists the commands and has examples', async (t) => {
   t.match(help, /^The log:\n {2}append [^]*^Running nodes:$/m, 'grouped, with the log first');
   t.notMatch(help, /^Commands:$/m);
   const ofAppend = (await shell.output(['append', '--help'])).toString();
-  t.match(ofAppend, /^Examples:\n {2}loglog append --log notes hello$/m);
+  t.match(ofAppend, /^Examples:\n {2}loglog append hello$/m);
   t.match(await shell.lines('--version'), [/^\d+\.\d+\.\d+/]);
 });
 

@@ -14,8 +14,7 @@ t.test('SIGTERM ends the loop after its current entry, and nothing is repeated',
     directory: join(project, 'loglog-data'),
     handleSignals: false,
   });
-  await client.logs.create('accounts');
-  await client.log('accounts').append(numbers.map(eventOf));
+  await client.append(numbers.map(eventOf));
   await close();
   for (const habit of ['plain', 'synchronous', 'handler', 'last']) {
     const variables = { REPLICA: habit, HABIT: habit };
