@@ -3,6 +3,7 @@ import { chmodSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import t from 'tap';
+import { internal } from '../../../client/internal.js';
 import type { LogLog } from '../../../index.js';
 import { open } from '../../../index.js';
 import { Deployment } from '../../manual/runbooks/deployment.js';
@@ -52,11 +53,13 @@ async function archiveLog(
   await first.client.logs.create('orders');
   await untilArchived(first.client.log('orders'));
   await write(first);
-  await appendEntries(first.client, 60);
+  // Less than causes a snapshot, and more than the second run retains.
+  await appendEntries(await first.client[internal].machineClient(), 25);
   const time = new Date();
   await first.close();
   await using second = await open({ ...archiving, retainBytes: 262_144 });
-  await untilEvicted(second.client);
+  await untilEvicted(second.client.log('_machines'));
+  await untilArchived(second.client.log('_machines'));
   await untilArchived(second.client);
   return time;
 }

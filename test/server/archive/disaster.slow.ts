@@ -24,8 +24,9 @@ import {
 interface Round {
   readonly offset: number;
   readonly entry: string;
-  /** The end of the log and the machine's state, once the round is complete. */
+  /** The ends of both logs and the machine's state, once the round is complete. */
   end?: number;
+  machinesEnd?: number;
   state?: unknown[];
 }
 
@@ -40,6 +41,7 @@ async function load(application: Application, rounds: Round[]): Promise<never> {
     await application.request('POST', 'chat', [index]);
     await machine.submit(data);
     round.state = await application.state();
+    round.machinesEnd = (await client.log('_machines').end()).end;
     round.end = (await client.end()).end;
     await sleep(20);
   }
@@ -68,7 +70,6 @@ t.test(
     };
     const site = await Deployment.start(t, 3, flags);
     const addresses = site.ids.map((id) => site.node(id).address);
-    // The cursor of the streams prevents eviction until their first snapshot.
     await using early = await current.library.connect(addresses);
     const first = await appendEntries(early, 60);
     await untilEvicted(early);
@@ -78,6 +79,9 @@ t.test(
     const rounds: Round[] = [];
     const loading = load(lost, rounds).catch(() => undefined);
     await until('40 rounds', () => rounds.length > 40);
+    const { archivedOffset: machinesArchived = NaN } = await untilArchived(
+      lost.client.log('_machines'),
+    );
     await untilArchived(lost.client);
     t.match(await site.run('loglog status'), /archived to \d+, lag (0 bytes|[\d.]+ \w*B) /);
     const { archivedOffset = NaN } = await untilArchive(
@@ -98,7 +102,11 @@ t.test(
     proxy.heal();
     t.ok(endOffset >= archivedOffset, 'no more than the reported lag is lost');
     t.ok(localOffset > 0, 'old segments stay in the archive');
-    t.has(JSON.parse(await site.run(`loglog verify ${archiveUrl} --json`)), { ok: true });
+    const reports = (await site.run(`loglog verify ${archiveUrl} --json`)).trim().split('\n');
+    t.same(
+      reports.map((line) => (JSON.parse(line) as { ok: boolean }).ok),
+      [true, true],
+    );
     site.node('n1').flags['peers'] = `n1=${site.node('n1').peerAddress}`;
     await site.start('n1');
     await using restored = await openApplication(
@@ -120,17 +128,23 @@ t.test(
     const messages = await messagesOf(restored, 'chat');
     const state = await restored.state();
     const position = await client.cursor('billing').position();
-    const counts = {
-      stream: messages.length,
-      machine: Number(state[0]),
-      cursor: begun.findIndex(({ offset }) => offset === position) + 1,
-    };
+    const cursorRound = begun.findIndex(({ offset }) => offset === position) + 1;
+    t.ok(
+      cursorRound >= complete && cursorRound <= begun.length,
+      `the cursor is at round ${cursorRound}`,
+    );
+    // The two logs are archived independently.
+    const archived = rounds.filter(
+      ({ machinesEnd = Infinity }) => machinesEnd <= machinesArchived,
+    ).length;
+    t.ok(archived >= 40);
+    const counts = { stream: messages.length, machine: Number(state[0]) };
     for (const [name, count] of Object.entries(counts)) {
-      t.ok(count >= complete && count <= begun.length, `the ${name} is at round ${count}`);
+      t.ok(count >= archived && count <= rounds.length, `the ${name} is at round ${count}`);
     }
     t.same(messages, [...messages.keys()]);
     // The very last command can be archived without having been acknowledged.
-    const expected = begun[counts.machine - 1]?.state;
+    const expected = rounds[counts.machine - 1]?.state;
     if (expected !== undefined) t.strictSame(state, expected);
     t.equal(await restored.machine.submit('next'), counts.machine + 1);
 

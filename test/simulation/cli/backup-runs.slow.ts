@@ -231,7 +231,7 @@ t.test(
     const segments = disk
       .files()
       .map(({ path }) => path)
-      .filter((path) => path.endsWith('.segment'));
+      .filter((path) => path.startsWith(`${backup}/log/`) && path.endsWith('.segment'));
     const opens = t.capture(disk, 'open', disk.open.bind(disk));
     const seen = new Set<string>();
     for (let run = 0; run < scrubRuns; run += 1) {
@@ -259,7 +259,7 @@ t.test('a reverted log of the same length does not pass for its backup', async (
   const { end } = await site.run(backUp(site.admin, backup, 10_000, disk));
   await revert();
   await site.run(site.cluster.client('second').append('two'));
-  t.equal(await site.end(), end);
+  t.equal((await site.run(site.admin.end())).end, end);
   await t.rejects(site.run(backUp(site.admin, backup, 10_000, disk)), /does not continue/);
 });
 
@@ -280,13 +280,15 @@ t.test('an application takes its backup back from a copy of its files that has r
 
 t.test('the backup of a stopped node includes its evicted entries', async (t) => {
   const site = await Site.start({ node: { archive: 's3://bucket/shop' } });
-  await site.run(site.admin.logs.create('a', { retention: { retainBytes: 128 * 1024 } }));
+  const { key } = await site.run(
+    site.admin.logs.create('a', { retention: { retainBytes: 128 * 1024 } }),
+  );
   const texts = Array.from({ length: 20 }, (_, i) => `${i};`);
   const log = site.admin.log('a');
   for (const text of texts) await site.run(log.append(text.padEnd(40_000)));
   const { disk: data } = site.cluster.node('n1');
   await site.pass(120_000);
-  t.notOk(data.files().some(({ path }) => /logs\/.*\/0+\.segment$/.test(path)));
+  t.notOk(data.files().some(({ path }) => path.includes(key) && /\/0+\.segment$/.test(path)));
   const disk = new MemoryDisk();
   const source = await stopped(site, copyOf(data));
   await site.run(backUpSource(source, backup, { disk, clock: site.cluster.clock }));
@@ -312,7 +314,7 @@ t.test('a member without replicas does not replace the named logs unasked', asyn
     const namedLogs =
       id === ['n1', 'n2', 'n3'].find((each) => !nodes.includes(each)) ? 'all' : 'none';
     const { omitted } = await site.run(restoreAll(environment, { ...request, id, namedLogs }));
-    t.same(omitted, namedLogs === 'all' ? [] : ['a'], 'the advice works');
+    t.same(omitted, namedLogs === 'all' ? [] : ['_machines', 'a'], 'the advice works');
   }
 });
 
@@ -322,9 +324,9 @@ t.test('a log without any replica is unavailable, not empty', async (t) => {
   await original.run(original.admin.log('a').append('one'));
   const disk = new MemoryDisk();
   await original.run(backUp(original.admin, backup, 10_000, disk));
-  await original.run(
-    restoreAll(offlineEnvironment(original.cluster, disk), { ...request, namedLogs: 'none' }),
-  );
+  await original.run(restoreAll(offlineEnvironment(original.cluster, disk), request));
+  for (const { name, location } of await storedReplicas(disk, directory))
+    if (name === 'a') await disk.removeTree(location);
   const site = await Site.from(disk, original);
   const log = site.admin.log('a');
   await t.rejects(site.run(collect(log.read())), { code: 'UNAVAILABLE' });

@@ -239,6 +239,7 @@ t.test('after a restore or a recovery, the backup of the earlier history is kept
   t.same(await contentsIn(disk), { old: 'one' });
   t.ok((await save(fork, disk)).kept, 'a displaced lineage returns');
   await t.rejects(save(rival, disk), refused, 'two restored copies do not take turns');
+  await site.run(site.admin.append('the default logs differ too'));
   t.ok((await save(site, disk)).kept, 'the original cluster returns');
   for (const copy of [fork, rival]) await t.rejects(save(copy, disk), refused);
   t.same(await contentsIn(disk), { old: 'one', new: 'two' });
