@@ -173,12 +173,17 @@ export class ClusterView {
   /** Resolves once the members are known; keeps asking until then. */
   async ready(signal: AbortSignal): Promise<void> {
     const backoff = new Backoff(this.environment.random, checkMs);
-    const settled = (): boolean => this.discovery.state.name !== 'searching';
+    const settled = (): boolean => !this.isSearching;
     while (!settled()) {
       this.refresh();
       await this.until(settled, backoff.next(), signal);
     }
     if (this.broken !== undefined) throw this.broken;
+  }
+
+  /** Whether `ready` would wait. */
+  get isSearching(): boolean {
+    return this.discovery.state.name === 'searching';
   }
 
   /** Asks every node for its status, in the background, except those with a request in flight. */
