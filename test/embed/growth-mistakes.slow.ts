@@ -68,9 +68,10 @@ t.test(
     await until('the warning', () => n1.log.some((line) => /^cannot grow.*n2/.test(line)));
     const n2 = await start('n2');
     const replicated = /("nodes":\[("n\d",?){3}\].*?"state":"ready".*){2}/s;
-    await untilCommandSucceeds('three replicas', async () =>
-      replicated.test(await onN1('logs list --json')),
-    );
+    await untilCommandSucceeds('three replicas', async () => {
+      const { logs } = JSON.parse(await onN1('logs list --json')) as { logs: unknown };
+      return replicated.test(JSON.stringify(logs));
+    });
 
     const moves = (await failureOf(onN1('members voters n1'))).match(
       /(?<='loglog )logs \w+ \S+ n1/g,
