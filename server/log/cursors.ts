@@ -10,25 +10,70 @@ export type Cursors = ReadonlyMap<string, number>;
 
 export { isProtected, machineCursors, referenceCursors } from '../../proto/protective-cursors.js';
 
-/** Two entries: the name, and the offset in decimal digits. Without an offset, the cursor is removed. */
-export function cursorBody(name: string, offset: number | undefined): Buffer {
-  const digits = offset === undefined ? [] : [Buffer.from(String(offset))];
-  return encodeEntries([Buffer.from(name), ...digits]);
+/** Says which consumer may move a cursor. It lasts until a batch saves the cursor without it. */
+export interface Hold {
+  /** The offset of the batch that began the hold. */
+  readonly epoch: number;
+  readonly session: number;
+  readonly leaseMs: number;
 }
 
-/** The cursors after a batch with this body. Only leaders write such batches. */
+/** By the name of the cursor. */
+export type Holds = ReadonlyMap<string, Hold>;
+
+/** The name, followed by the offset and the hold in decimal digits. Without an offset, the cursor is removed. */
+export function cursorBody(name: string, offset: number | undefined, hold?: Hold): Buffer {
+  const numbers = offset === undefined ? [] : [offset, ...numbersOf(hold)];
+  return encodeEntries([name, ...numbers].map((value) => Buffer.from(String(value))));
+}
+
+/** The cursors after a batch with this body. */
 export function withCursor(before: Cursors, body: Buffer): Cursors {
+  const [name, offset] = recordIn(body);
+  return withValue(before, name, offset);
+}
+
+/** The holds after a batch with this body. */
+export function withHold(before: Holds, body: Buffer): Holds {
+  const [name, , ...numbers] = recordIn(body);
+  return withValue(before, name, holdOf(numbers));
+}
+
+/** Only leaders write such batches. */
+function recordIn(body: Buffer): [name: string, ...numbers: number[]] {
   const entries = checkEntries(body);
   assert(
-    entries.ok && [1, 2].includes(entries.count),
-    'a cursor has a name, and perhaps an offset',
+    entries.ok && [1, 2, 5].includes(entries.count),
+    'a cursor has a name, and perhaps an offset and a hold',
   );
-  const nameEnd = entryLengthBytes + body.readUInt32LE(0);
-  const name = body.toString('utf8', entryLengthBytes, nameEnd);
-  const cursors = new Map(before);
-  if (entries.count === 1) cursors.delete(name);
-  else cursors.set(name, Number(body.toString('latin1', nameEnd + entryLengthBytes)));
-  return cursors;
+  const texts: string[] = [];
+  for (let at = 0; at < body.length;) {
+    const from = at + entryLengthBytes;
+    at = from + body.readUInt32LE(at);
+    texts.push(body.toString('utf8', from, at));
+  }
+  const [name = '', ...digits] = texts;
+  return [name, ...digits.map(Number)];
+}
+
+function withValue<Value>(
+  before: ReadonlyMap<string, Value>,
+  name: string,
+  value: Value | undefined,
+): ReadonlyMap<string, Value> {
+  const after = new Map(before);
+  if (value === undefined) after.delete(name);
+  else after.set(name, value);
+  return after;
+}
+
+function numbersOf(hold: Hold | undefined): number[] {
+  return hold === undefined ? [] : [hold.epoch, hold.session, hold.leaseMs];
+}
+
+function holdOf([epoch, session, leaseMs]: readonly number[]): Hold | undefined {
+  if (epoch === undefined || session === undefined || leaseMs === undefined) return undefined;
+  return { epoch, session, leaseMs };
 }
 
 export function cursorsFromJson(value: unknown): Cursors {
@@ -36,6 +81,26 @@ export function cursorsFromJson(value: unknown): Cursors {
     asList(value, "the log's cursors").map((cursor) => {
       const [name, offset] = asList(cursor, 'a cursor');
       return [asText(name, "a cursor's name"), asCount(offset, "a cursor's offset")];
+    }),
+  );
+}
+
+export function holdsToJson(holds: Holds): unknown {
+  return [...holds].map(([name, hold]) => [name, ...numbersOf(hold)]);
+}
+
+export function holdsFromJson(value: unknown): Holds {
+  return new Map(
+    asList(value, "the log's holds").map((hold) => {
+      const [name, epoch, session, leaseMs] = asList(hold, 'a hold');
+      return [
+        asText(name, "a hold's cursor"),
+        {
+          epoch: asCount(epoch, "a hold's epoch"),
+          session: asCount(session, "a hold's session"),
+          leaseMs: asCount(leaseMs, "a hold's lease"),
+        },
+      ];
     }),
   );
 }

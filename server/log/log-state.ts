@@ -15,8 +15,8 @@ import type { ArchiveState } from './archive-state.js';
 import { archiveFromJson, archiveIn, archiveToJson } from './archive-state.js';
 import type { Catalogue } from './catalogue.js';
 import { catalogueFromJson, withRecords } from './catalogue.js';
-import type { Cursors } from './cursors.js';
-import { cursorsFromJson, withCursor } from './cursors.js';
+import type { Cursors, Holds } from './cursors.js';
+import { cursorsFromJson, holdsFromJson, holdsToJson, withCursor, withHold } from './cursors.js';
 import { membershipAtFromJson, membershipAtToJson, membershipIn } from './membership-body.js';
 import type { ProducerBatch, Verdict } from './producers.js';
 import { Producers } from './producers.js';
@@ -45,6 +45,7 @@ interface Fields {
   role: Role | null;
   catalogue: Catalogue;
   cursors: Cursors;
+  holds: Holds;
   readonly producers: Producers;
   readonly keys: AppendKeys;
 }
@@ -89,6 +90,7 @@ export class LogState {
       role: null,
       catalogue: [],
       cursors: new Map(),
+      holds: new Map(),
       producers: new Producers(),
       keys: new AppendKeys(),
     });
@@ -183,6 +185,11 @@ export class LogState {
     return this.#fields.cursors;
   }
 
+  /** A returned map is never modified. */
+  get holds(): Holds {
+    return this.#fields.holds;
+  }
+
   get producers(): Producers {
     return this.#fields.producers;
   }
@@ -212,7 +219,10 @@ export class LogState {
     if (header.kind === 'space') fields.space = spaceIn(body);
     if (header.kind === 'role') this.#takeRole(roleIn(body));
     if (header.kind === 'logs') fields.catalogue = withRecords(fields.catalogue, body);
-    if (header.kind === 'cursor') fields.cursors = withCursor(fields.cursors, body);
+    if (header.kind === 'cursor') {
+      fields.cursors = withCursor(fields.cursors, body);
+      fields.holds = withHold(fields.holds, body);
+    }
     if (header.term > fields.lastTerm) {
       fields.terms = [...fields.terms, { term: header.term, startOffset: header.offset }];
     }
@@ -231,6 +241,7 @@ export class LogState {
     const fields = this.#fields;
     fields.role = role;
     fields.cursors = cursorsWith(role, fields.cursors);
+    fields.holds = new Map([...fields.holds].filter(([name]) => fields.cursors.has(name)));
     // A copy of the default log has inherited it.
     if (role.holds === 'machines') fields.catalogue = [];
     else if (fields.dataEnd <= role.recordsEnd) fields.dataEnd = role.entriesEnd ?? fields.dataEnd;
@@ -260,6 +271,7 @@ export class LogState {
       role,
       catalogue,
       cursors,
+      holds,
       producers,
       keys,
       ...rest
@@ -278,6 +290,7 @@ export class LogState {
       ...(catalogue.length > 0 && { catalogue }),
       ...(space !== null && { space }),
       ...(role !== null && { role }),
+      ...(holds.size > 0 && { holds: holdsToJson(holds) }),
     };
   }
 
@@ -301,6 +314,7 @@ export class LogState {
       role: fields['role'] === undefined ? null : roleFromJson(fields['role']),
       catalogue: catalogueFromJson(fields['catalogue'] ?? []),
       cursors: cursorsFromJson(fields['cursors']),
+      holds: holdsFromJson(fields['holds'] ?? []),
       producers: Producers.fromJson(fields['producers']),
       keys: AppendKeys.fromJson(fields['keys']),
     });

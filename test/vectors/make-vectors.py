@@ -78,6 +78,7 @@ def log(genesis):
         ([b'{"reclaims":true,"from":0,"to":1048576}'], "space", 3, start + 5007, {}),
         ([], "roll", 3, start + 5008, {}),
         ([b'{"holds":"entries","recordsEnd":1048576,"obsolete":{"from":0,"to":4096}}'], "role", 3, start + 5009, {}),
+        ([b"mailer", b"1048600", b"1049000", b"9007199254740991", b"10000"], "cursor", 3, start + 5010, {}),
     ]
     chain, offset = genesis, 0
     for entries, kind, term, time, rest in rows:

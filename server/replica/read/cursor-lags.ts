@@ -1,6 +1,7 @@
 /**
  * Measures the lag of the committed cursors, for clients and metrics. The time of a cursor's first unread entry is read
  * once per position. If that entry is trimmed, or is not read in time, a later time gives a lower bound of its age.
+ * So does the time of its arrival, if its timestamp was in the future.
  */
 import { withinLimits } from '../../../common/call-scope.js';
 import type { Clock } from '../../../common/clock.js';
@@ -9,9 +10,11 @@ import type { CursorLag } from '../../../proto/cursor-lag.js';
 import { firstEntryTime, lagOf } from '../../../proto/cursor-lag.js';
 import { cursorsMax } from '../../../proto/limits.js';
 import type { CursorPosition } from '../../../proto/service.js';
+import { coversGap } from '../../../proto/space.js';
 import { batchesOf } from '../../log/recent.js';
 import type { History } from '../archiving/history.js';
 import type { Store } from '../store.js';
+import { ArrivalTimes } from './arrival-times.js';
 
 /** How long a caller waits for the disk or the archive. The reads continue for the next caller. */
 const waitMsMax = 1000;
@@ -38,9 +41,33 @@ export class CursorLags {
   readonly #lookups = new Map<number, Lookup>();
   /** The last lookup in each queue. There are two, so that an outage of the archive does not delay local reads. */
   readonly #queues = { local: Promise.resolve(), cold: Promise.resolve() };
+  readonly #arrivals = new ArrivalTimes();
 
   constructor(parts: CursorLagsParts) {
     this.#parts = parts;
+  }
+
+  /** Call it every second. */
+  tick(): void {
+    const { clock, store, nowMs } = this.#parts;
+    const { dataEnd, lastTimeMs } = store.committed;
+    if (lastTimeMs > nowMs()) this.#arrivals.note(dataEnd, clock.monotonicMs());
+  }
+
+  /**
+   * Returns the offset before which a cursor has missed entries that were removed. If the archive does not say in time
+   * where they ended, that is the start of the log. Never rejects.
+   */
+  async missedBefore(cursors: readonly CursorPosition[]): Promise<number> {
+    const { clock, store, history } = this.#parts;
+    const { firstOffset } = history;
+    if (cursors.every(({ offset }) => offset >= firstOffset)) return 0;
+    const { space } = store.committed;
+    const gapFrom = space && coversGap(space, space.from, firstOffset) ? space.from : firstOffset;
+    const dataEnd = await withinLimits(clock, 'the lookup', { timeoutMs: waitMsMax }, () =>
+      history.dataEndAt(firstOffset),
+    ).catch(() => firstOffset);
+    return Math.min(dataEnd, gapFrom);
   }
 
   /** Never rejects. */
@@ -61,7 +88,8 @@ export class CursorLags {
     return cursors.map(({ name, offset }, index) => {
       const timeMs =
         lookups[index]?.timeMs ?? (offset < origin.offset ? origin.timeMs : lastTimeMs);
-      return { name, offset, ...lagOf(offset, dataEnd, timeMs, nowMs()) };
+      const ageMs = Math.max(nowMs() - timeMs, this.#arrivals.ageMs(offset, clock.monotonicMs()));
+      return { name, offset, ...lagOf(offset, dataEnd, ageMs) };
     });
   }
 

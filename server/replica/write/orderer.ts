@@ -33,6 +33,7 @@ import type { ArchiveState } from '../../log/archive-state.js';
 import { archiveBody } from '../../log/archive-state.js';
 import type { Catalogue, LogRecord } from '../../log/catalogue.js';
 import { catalogueBody } from '../../log/catalogue.js';
+import type { Hold } from '../../log/cursors.js';
 import { cursorBody, machineCursors } from '../../log/cursors.js';
 import type { Trim } from '../../log/trim.js';
 import { trimBody } from '../../log/trim.js';
@@ -169,7 +170,7 @@ export class Orderer {
     const spaceProblem = isNew ? this.#capacity.quota.check(headerBytes) : undefined;
     if (spaceProblem !== undefined) throw spaceProblem;
     if (isNew && nameProblem === undefined) this.#openEpoch(hello);
-    await this.#confirm();
+    await this.confirm();
     if (nameProblem !== undefined) throw nameProblem;
     const { producers } = this.#store.committed;
     const found = producers.find(producer);
@@ -225,30 +226,33 @@ export class Orderer {
     try {
       records = decide(catalogue).map((record) => ({ ...record, revision, changedMs }));
     } finally {
-      if (records.length === 0) await this.#confirm();
+      if (records.length === 0) await this.confirm();
     }
     if (records.length > 0) await this.#commitOwn('logs', catalogueBody(records));
   }
 
-  /** Resolves when the cursor is saved; without an offset, when it is removed. */
-  async saveCursor(name: string, offset?: number): Promise<void> {
+  /**
+   * Resolves when the cursor is saved; without an offset, when it is removed. `hold` replaces its current hold. The tip
+   * has the result as soon as this method returns.
+   */
+  async saveCursor(name: string, offset?: number, hold?: Hold): Promise<void> {
     if (this.problem !== undefined) throw this.problem;
-    const { cursors, endOffset: end } = this.#store.tip;
+    const { cursors, holds, endOffset: end } = this.#store.tip;
     const isOfMachine = !isConsumerCursor(name);
     if (isOfMachine && this.#content === 'mixed') throw beingSeparated();
     if (isOfMachine && this.#content === 'entries') {
-      await this.#confirm();
+      await this.confirm();
       if (offset === undefined && !cursors.has(name)) return;
       throw this.#noMachines();
     }
     if (offset !== undefined && offset > end) {
-      await this.#confirm();
+      await this.confirm();
       const reason = `cursor ${name} cannot be at ${offset}: the log ends at ${end}`;
       throw new LogLogError('OFFSET_BEYOND_END', reason, { end });
     }
     if (offset !== undefined && this.#isOvertaken(name, offset)) {
       const { firstOffset } = this.#store.tip;
-      await this.#confirm();
+      await this.confirm();
       if (cursors.has(name)) return;
       const reason = `cursor ${name} cannot be at ${offset}: the log begins at ${firstOffset}`;
       throw new LogLogError('OFFSET_TRIMMED', reason, { firstOffset });
@@ -256,7 +260,7 @@ export class Orderer {
     if (offset !== undefined && !cursors.has(name) && cursors.size >= cursorsMax) {
       const [oldest] = [...cursors].find(([, position]) => position === tombstoneOffset) ?? [];
       if (oldest === undefined) {
-        await this.#confirm();
+        await this.confirm();
         const reason = `the log has ${cursorsMax} cursors; remove unused ones`;
         throw new LogLogError('RESOURCE_EXHAUSTED', reason, { retry: 'no', limit: cursorsMax });
       }
@@ -270,8 +274,9 @@ export class Orderer {
     const saved = cursors.get(name) ?? -1;
     // Each save moves the end of the log, so a consumer that saves the end would never come to rest.
     const passesOnlySaves = offset !== undefined && from <= saved && saved <= offset;
-    if (passesOnlySaves && isConsumerCursor(name)) return this.#confirm();
-    const committed = this.#commitOwn('cursor', cursorBody(name, offset));
+    if (passesOnlySaves && isConsumerCursor(name) && hold === holds.get(name))
+      return this.confirm();
+    const committed = this.#commitOwn('cursor', cursorBody(name, offset, hold));
     this.#cursorRun = { from, endChain: this.#store.tip.endChain };
     await committed;
   }
@@ -456,7 +461,7 @@ export class Orderer {
 
   /** Rejects an append because of what the log says. */
   #reject(append: Append, error: LogLogError): void {
-    this.#confirm().then(
+    this.confirm().then(
       () => append.done({ type: 'rejected', error }),
       (problem: LogLogError) =>
         append.done({ type: 'failed', error: withOutcome(problem, 'none') }),
@@ -468,7 +473,7 @@ export class Orderer {
    * must be committed: a condition that fails because of a batch that is truncated later did not fail. And
    * this node must still lead: while it is cut off, a new leader may have committed other batches.
    */
-  async #confirm(): Promise<void> {
+  async confirm(): Promise<void> {
     const decidedAt = this.#store.endOffset;
     const term = this.#driver.leadingTerm;
     this.#confirming += 1;

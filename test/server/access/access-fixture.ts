@@ -152,6 +152,9 @@ export const calls: Readonly<Record<keyof NodeApi, (service: NodeApi) => Promise
     service.changeMembers({ change: { type: 'finalize' } }, signal),
   ),
   saveCursor: unary((service, signal) => service.saveCursor({ name: 'c' }, signal)),
+  holdCursor: unary((service, signal) =>
+    service.holdCursor({ name: 'c', session: 1, leaseMs: 1000 }, signal),
+  ),
   readCursors: unary((service, signal) => service.readCursors({}, signal)),
   readBase: unary((service, signal) => service.readBase({ position: 0 }, signal)),
   listLogs: unary((service, signal) => service.listLogs({ linearizable: false }, signal)),

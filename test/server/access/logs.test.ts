@@ -25,6 +25,7 @@ const dataCalls = [
   'read',
   'tail',
   'readBase',
+  'holdCursor',
   'readCursors',
   'saveCursor',
   'relay',

@@ -29,6 +29,7 @@ const needed: Readonly<Record<keyof NodeApi, Right | null>> = {
   read: 'read',
   tail: 'read',
   readBase: 'read',
+  holdCursor: 'read',
   readCursors: 'read',
   saveCursor: 'read',
   end: null,

@@ -46,6 +46,16 @@ const calls = {
     reply: stateReply,
   },
   saveCursor: { request: { name: 'billing', offset: 0 }, reply: {} },
+  holdCursor: {
+    request: {
+      name: 'billing',
+      session: 2 ** 52,
+      leaseMs: 1000,
+      epoch: 7,
+      move: { expect: 0, offset: 9 },
+    },
+    reply: { offset: 0, lineage: 3, holder: { leaseLeftMs: 5 } },
+  },
   readCursors: { request: {}, reply: { cursors: [{ name: 'billing', offset: 2 ** 40 }] } },
   readBase: { request: { position: 5 }, reply: basePiece },
   transfer: { request: { to: 'node-c' }, reply: { leader: 'node-c', term: 8 } },

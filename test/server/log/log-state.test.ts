@@ -83,7 +83,8 @@ function membershipOf(node: number, incarnation: number, version: number = found
 
 function bodyOf(kind: BatchKind, producer: number, entry: string): Buffer {
   if (kind === 'membership') return membershipBody(membershipOf(producer, entry.length + 1));
-  if (kind === 'cursor') return cursorBody(`c${producer}`, entry.length || undefined);
+  const hold = entry.length % 2 === 0 ? undefined : { epoch: 7, session: 2 ** 52, leaseMs: 1000 };
+  if (kind === 'cursor') return cursorBody(`c${producer}`, entry.length || undefined, hold);
   return kind === 'data' || kind === 'fence' ? encodeEntries([Buffer.from(entry)]) : nothing;
 }
 

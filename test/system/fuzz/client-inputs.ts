@@ -41,7 +41,7 @@ function sample<Request>(
 
 const { append, write, stage, read, tail, end, status, transfer, trim, changeMembers } =
   loglogMethods;
-const { saveCursor, readCursors, readBase, reclaim, reportState } = loglogMethods;
+const { saveCursor, holdCursor, readCursors, readBase, reclaim, reportState } = loglogMethods;
 const batch = dataBatch(1, 'an entry');
 
 const calls: readonly Call[] = [
@@ -71,6 +71,13 @@ const calls: readonly Call[] = [
   sample(loglogMethods.appendMany, { appends: [{ entries: [batch.body], key: 'a key' }] }),
   sample(reclaim, {}),
   sample(reportState, { machine: 'm', stateBytes: 1, snapshotOffset: 1, beginsSnapshot: true }),
+  sample(holdCursor, {
+    name: 'fuzz',
+    session: 1,
+    leaseMs: 1000,
+    epoch: 1,
+    move: { expect: 0, offset: 1 },
+  }),
   sample(readCursors, {}),
   sample(readBase, { position: 0 }),
   sample(loglogMethods.listLogs, { linearizable: true }),
