@@ -18,7 +18,7 @@ export const quiet: Logger = { debug() {}, info() {}, warn() {}, error() {} };
  * - `routine`: a warning that neither endangers data nor blocks progress, or that the application has asked for.
  * - `waiting`: the start cannot complete yet. `started`: it is complete.
  * - `waitingForStart`: like `waiting`, but only because other nodes have not been started yet.
- * - `workerFailure`: a failure in a consumer group, whose worker limits the rate of these messages.
+ * - `workerFailure`: a failure in a consumer or consumer group, whose worker limits the rate of these messages.
  * - `unreadableArchive`: reads of the archive keep failing. The field `reason` has the last error.
  */
 export type MessageKind =

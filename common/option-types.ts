@@ -26,6 +26,13 @@ const optionOf = (
   accepts: (value) => typeof value === type,
 });
 
+export function integerType(min: number, max: number): OptionType {
+  return {
+    what: `an integer from ${min} to ${max}`,
+    accepts: (value) => isInteger(value, min) && Number(value) <= max,
+  };
+}
+
 export const optionTypes = {
   text: optionOf('string', 'a string'),
   flag: optionOf('boolean', 'true or false'),

@@ -4,7 +4,7 @@ import type { Logger } from '../common/logger.js';
 import { kindOf } from '../common/logger.js';
 import { printable } from '../common/printable.js';
 import { systemClock } from '../common/system.js';
-import { stackOf } from '../streams/workers/failure-text.js';
+import { stackOf } from '../common/failure-text.js';
 
 /** Nodes that are started together find each other sooner. */
 const startMsUsual = 5000;

@@ -1,6 +1,7 @@
 /** A member of a consumer group. It shares its slots among the logs that the group spans. */
 import type { CallOptions } from '../../common/call-scope.js';
 import { callOptionTypes, deferred, Scope, untilAborted } from '../../common/call-scope.js';
+import { FailureLog } from '../../common/failure-log.js';
 import { keepingAlive } from '../../common/keep-alive.js';
 import { checkOptions } from '../../common/option-types.js';
 import { LogLogError } from '../../proto/errors.js';
@@ -8,7 +9,6 @@ import { callError } from '../api/call-errors.js';
 import type { StreamService } from '../service/stream-service.js';
 import type { GroupIdentity } from '../state/groups.js';
 import { DeliveredAppend } from './delivery.js';
-import { FailureLog } from './failure-log.js';
 import type { LaneContext } from './lane.js';
 import { Lane } from './lane.js';
 import { handleLetter } from './late-letters.js';
@@ -26,6 +26,12 @@ const abortGraceMs = 1000;
 
 /** A log that has not answered a claim for so long no longer keeps its slots from the others. */
 const reservationMs = 1000;
+
+const messages = {
+  worker: 'consumer group worker failed',
+  handler: 'consumer group handler failed',
+  suppressed: 'consumer group failures were suppressed',
+};
 
 export class GroupWorker implements StreamWorker {
   readonly #service: StreamService;
@@ -60,7 +66,8 @@ export class GroupWorker implements StreamWorker {
     this.#onError = options.onError;
     this.#scope = new Scope(clock, 'the worker', {}, service.closing);
     this.#scope.onAbort((reason) => this.#abortLeases(reason));
-    this.#failures = new FailureLog(service.logger ?? console, clock, group.name, this.stopped);
+    const subject = { fields: { group: group.name }, messages };
+    this.#failures = new FailureLog(service.logger ?? console, clock, subject, this.stopped);
     this.#context = {
       service,
       clock,
@@ -243,12 +250,6 @@ export class GroupWorker implements StreamWorker {
   report(cause: unknown, delivery?: Delivery): void {
     // What a handler throws is passed on unexamined: even `instanceof` can throw.
     const error = delivery === undefined ? callError(cause) : cause;
-    const onError = this.#onError;
-    if (onError === undefined) return this.#failures.add(error, delivery);
-    // The callback may throw or reject, which must not end the lease that reported to it.
-    new Promise((resolve) => resolve(onError(error, delivery))).catch((thrown: unknown) => {
-      this.#failures.add(error, delivery);
-      if (thrown !== error) this.#failures.add(thrown, delivery);
-    });
+    this.#failures.report(error, delivery, this.#onError);
   }
 }

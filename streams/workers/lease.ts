@@ -29,7 +29,7 @@ import {
 import { isJson, offsetToken } from '../state/stream-record.js';
 import { isLetterKey } from '../state/work-items.js';
 import { DeliveredAppend } from './delivery.js';
-import { describeFailure, storedStack } from './failure-text.js';
+import { describeFailure, storedStack } from '../../common/failure-text.js';
 import { isLateLetterFailure } from './late-letters.js';
 import type { Delivery } from './worker-options.js';
 

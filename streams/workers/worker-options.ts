@@ -1,7 +1,7 @@
 /** The options of `consume`, and what its handler receives. */
 import type { CallOptions } from '../../common/call-scope.js';
 import type { OptionTypes } from '../../common/option-types.js';
-import { optionTypes, shown } from '../../common/option-types.js';
+import { integerType, optionTypes, shown } from '../../common/option-types.js';
 import type { StreamChunk } from '../api/call-arguments.js';
 import { invalid, leaseType } from '../api/call-arguments.js';
 
@@ -66,13 +66,6 @@ export interface StreamWorker extends AsyncDisposable {
 export const concurrencyMax = 1024;
 const dayMs = 24 * 60 * 60 * 1000;
 
-function integer(min: number, max: number): { what: string; accepts(value: unknown): boolean } {
-  return {
-    what: `an integer from ${min} to ${max}`,
-    accepts: (value) => Number.isInteger(value) && Number(value) >= min && Number(value) <= max,
-  };
-}
-
 export function oneOf(...values: readonly unknown[]): {
   what: string;
   accepts(value: unknown): boolean;
@@ -83,7 +76,7 @@ export function oneOf(...values: readonly unknown[]): {
 export const workerTypes: OptionTypes<WorkerOptions> = {
   leaseMs: leaseType,
   attempts: optionTypes.limit,
-  backoffMs: integer(0, dayMs),
+  backoffMs: integerType(0, dayMs),
   onError: optionTypes.callback,
 };
 
@@ -92,7 +85,7 @@ export const consumeTypes: OptionTypes<ConsumeOptions> = {
   from: oneOf('start', 'now'),
   onFailure: oneOf('park', 'skip'),
   trim: optionTypes.flag,
-  concurrency: integer(1, concurrencyMax),
+  concurrency: integerType(1, concurrencyMax),
   ...workerTypes,
 };
 

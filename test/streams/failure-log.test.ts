@@ -2,8 +2,8 @@
 import t from 'tap';
 import { quiet } from '../../common/logger.js';
 import { processWarnings } from '../../embed/process-warnings.js';
-import { kindsMax, linesPerKindMax } from '../../streams/workers/failure-log.js';
-import { describeFailure, stackOf } from '../../streams/workers/failure-text.js';
+import { kindsMax, linesPerKindMax } from '../../common/failure-log.js';
+import { describeFailure, stackOf } from '../../common/failure-text.js';
 import { all, json, simulated } from './simulated-streams.js';
 
 function refuse(): never {

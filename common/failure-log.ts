@@ -2,11 +2,10 @@
  * Logs the failures of one worker at a bounded rate. Within an interval, each distinct failure is logged once. Repeats,
  * and failures beyond the limits, are counted by kind, and the counts are logged when the interval or the worker ends.
  */
-import type { Clock, Timer } from '../../common/clock.js';
-import type { Logger } from '../../common/logger.js';
-import { withKind } from '../../common/logger.js';
+import type { Clock, Timer } from './clock.js';
+import type { Logger } from './logger.js';
+import { withKind } from './logger.js';
 import { describeFailure, isReadable, loggedLengthMax, stackOf } from './failure-text.js';
-import type { Delivery } from './worker-options.js';
 
 const intervalMs = 60_000;
 
@@ -23,44 +22,73 @@ interface Kind {
   example?: { readonly path: string | undefined; readonly reason: string };
 }
 
+/** The worker whose failures are logged. */
+export interface FailureSubject {
+  /** Added to every message. */
+  readonly fields: object;
+  readonly messages: Readonly<Record<'worker' | 'handler' | 'suppressed', string>>;
+}
+
+interface Attempt {
+  readonly path?: string;
+  readonly offset: string | number;
+  readonly attempt: number;
+}
+
 const otherKinds = '';
 
 export class FailureLog {
   readonly #logger: Pick<Logger, 'warn'>;
   readonly #clock: Clock;
-  readonly #group: string;
+  readonly #subject: FailureSubject;
   readonly #kinds = new Map<string, Kind>();
   #timer: Timer | undefined;
   #isClosed = false;
 
-  constructor(logger: Pick<Logger, 'warn'>, clock: Clock, group: string, stopped: AbortSignal) {
+  constructor(
+    logger: Pick<Logger, 'warn'>,
+    clock: Clock,
+    subject: FailureSubject,
+    stopped: AbortSignal,
+  ) {
     this.#logger = logger;
     this.#clock = clock;
-    this.#group = group;
+    this.#subject = subject;
     stopped.addEventListener('abort', () => {
       this.#isClosed = true;
       this.#flush();
     });
   }
 
-  /** Without a delivery, it is a failure of the worker. Never throws. */
-  add(error: unknown, delivery?: Delivery): void {
+  /** Passes the failure to `onError`, or logs it. Without a delivery, it is a failure of the worker. Never throws. */
+  report<Delivery extends Attempt>(
+    error: unknown,
+    delivery: Delivery | undefined,
+    onError: ((error: unknown, delivery?: Delivery) => void) | undefined,
+  ): void {
+    if (onError === undefined) return this.#add(error, delivery);
+    // The callback may throw or reject, which must not end the worker that reported to it.
+    new Promise((resolve) => resolve(onError(error, delivery))).catch((thrown: unknown) => {
+      this.#add(error, delivery);
+      if (thrown !== error) this.#add(thrown, delivery);
+    });
+  }
+
+  #add(error: unknown, delivery?: Attempt): void {
+    const { fields, messages } = this.#subject;
     const { path, offset, attempt } = delivery ?? {};
     const reason = describeFailure(error, loggedLengthMax);
     // A stopped worker has only the failures of its last handlers left, and its timer would keep the process running.
     if (!this.#isClosed && !this.#admit(path, reason)) return;
     if (delivery === undefined)
       return isolated(() =>
-        this.#logger.warn(
-          withKind('workerFailure', { group: this.#group, reason }),
-          'consumer group worker failed',
-        ),
+        this.#logger.warn(withKind('workerFailure', { ...fields, reason }), messages.worker),
       );
     const thrown = isReadable(error) ? { err: error } : { stack: stackOf(error) };
     isolated(() =>
       this.#logger.warn(
-        withKind('workerFailure', { group: this.#group, reason, path, offset, attempt, ...thrown }),
-        'consumer group handler failed',
+        withKind('workerFailure', { ...fields, reason, path, offset, attempt, ...thrown }),
+        messages.handler,
       ),
     );
   }
@@ -88,8 +116,8 @@ export class FailureLog {
       if (suppressed > 0)
         isolated(() =>
           this.#logger.warn(
-            withKind('workerFailure', { group: this.#group, suppressed, ...example }),
-            'consumer group failures were suppressed',
+            withKind('workerFailure', { ...this.#subject.fields, suppressed, ...example }),
+            this.#subject.messages.suppressed,
           ),
         );
     this.#kinds.clear();
