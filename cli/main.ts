@@ -22,7 +22,7 @@ const groups: Readonly<Record<string, readonly Loader[]>> = {
     ['tail', async () => (await import('./commands/tail.js')).tailCommand()],
     ['cat', async () => (await import('./commands/cat.js')).catCommand()],
     ['end', async () => (await import('./commands/end.js')).endCommand()],
-    ['cursors', async () => (await import('./commands/cursors.js')).cursorsCommand()],
+    ['cursors', async () => (await import('./commands/cursors/cursors.js')).cursorsCommand()],
     ['logs', async () => (await import('./commands/logs/logs.js')).logsCommand()],
     ['trim', async () => (await import('./commands/trim.js')).trimCommand()],
   ],

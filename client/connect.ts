@@ -1,7 +1,13 @@
 import type { Logger } from '../common/logger.js';
 import { checkOptions, optionTypes } from '../common/option-types.js';
 import { defaultClientPort } from '../common/parse/host-lists.js';
-import { backgroundTimers, emitWarning, systemClock, systemRandom } from '../common/system.js';
+import {
+  backgroundTimers,
+  emitWarning,
+  processName,
+  systemClock,
+  systemRandom,
+} from '../common/system.js';
 import { loadTracing } from '../common/tracing.js';
 import { parseAddresses } from './arguments.js';
 import { checkedTokenSource } from './transport/bearer-token.js';
@@ -56,6 +62,7 @@ export async function connect(
     clock: systemClock,
     backgroundTimers,
     emitWarning,
+    processName: processName(),
     random: systemRandom,
     seeds: parseAddresses(cluster, secret === undefined ? undefined : defaultClientPort),
     ...(clusterId !== undefined && { clusterId }),

@@ -1,5 +1,6 @@
 /** The real clock and random source. Only the files that put the program together import this. */
 import { randomBytes, randomInt } from 'node:crypto';
+import { hostname } from 'node:os';
 import { performance } from 'node:perf_hooks';
 import timers from 'node:timers';
 import { isMainThread } from 'node:worker_threads';
@@ -65,6 +66,11 @@ export const systemRandom: RandomSource = {
   // Unlike randomBytes, randomInt draws from a cache.
   fraction: () => randomInt(2 ** 47) / 2 ** 47,
 };
+
+/** How operators find this process. */
+export function processName(): string {
+  return `process ${process.pid} on ${hostname()}`;
+}
 
 export function emitWarning(message: string): void {
   process.emitWarning(message, 'LogLogWarning');

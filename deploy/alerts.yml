@@ -218,9 +218,9 @@ groups:
         annotations:
           summary: 'Consumer {{ $labels.cursor }} of {{ $labels.job }} is {{ $value | humanizeDuration }} behind'
           description: >-
-            Run `loglog cursors`. If the offset does not advance, start the consumer, or see the
-            errors in its log. If it is no longer used, call cursor(name).remove() on the client
-            of its log.
+            Run `loglog cursors`. If the offset does not advance, `loglog cursors show NAME` prints
+            the holder and the last error. Start the consumer if it has no holder, or run
+            `loglog cursors remove NAME` if it is no longer used. Add --log for a named log.
 
       # Keep the threshold above the duration of the slowest handler or scheduled job.
       - alert: LogLogGroupBehind

@@ -2,7 +2,13 @@
 import type { ClientOptions } from '../client/client.js';
 import type { Transport } from '../client/transport/transport.js';
 import { withLocalNode } from '../client/transport/transport.js';
-import { backgroundTimers, emitWarning, systemClock, systemRandom } from '../common/system.js';
+import {
+  backgroundTimers,
+  emitWarning,
+  processName,
+  systemClock,
+  systemRandom,
+} from '../common/system.js';
 import type { NodeApi } from '../proto/methods.js';
 import type { NodeOptions } from '../server/index.js';
 import type { NodeFacts } from './link/link.js';
@@ -21,6 +27,7 @@ export function localClientOptions(
     clock: systemClock,
     backgroundTimers,
     emitWarning,
+    processName: processName(),
     random: systemRandom,
     clusterId,
     localNode: id,

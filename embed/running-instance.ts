@@ -2,6 +2,7 @@
 import { hostname } from 'node:os';
 import { basename } from 'node:path';
 import type { Client } from '../client/client.js';
+import { consumersOf } from '../client/consume/running-consumers.js';
 import { liveReadersOf } from '../client/read/live-readers.js';
 import type { ConnectOptions } from '../client/connect.js';
 import { connect } from '../client/connect.js';
@@ -26,7 +27,7 @@ import type { OpenSettings } from './open-settings.js';
 import { processWarnings } from './process-warnings.js';
 import type { Departure } from './shutdown-signals.js';
 
-/** For each of the two waits in `close`: for stream writes, and for appends of the client. */
+/** For each wait in `close`: for the handlers of consumers, for stream writes, and for appends of the client. */
 const drainMs = 1000;
 
 /** How long `open` waits for a cluster that has not started yet, and when it reports that. */
@@ -84,6 +85,8 @@ export async function startInstance(
     cleanup.add(() => streams[internal].drain(drainMs));
     const records = openRecords(client, logger, thisProcess());
     cleanup.add(() => records.close());
+    // The first to close, because a running handler may use everything else.
+    cleanup.add(async () => consumersOf(client.environment).stop(drainMs, () => true));
     const close = (): Promise<void> => {
       const closing = cleanup.run();
       // Nothing can be saved to a deleted directory.

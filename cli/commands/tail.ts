@@ -1,7 +1,6 @@
 /** `loglog tail`: prints entries as lines or JSON. */
 import { Command, Option } from 'commander';
 import { LogContent } from '../../client/checks/log-content.js';
-import { untilAborted } from '../../common/call-scope.js';
 import { asLogLogError } from '../../proto/errors.js';
 import { printable } from '../../common/printable.js';
 import type { Client, Entry, ReadOptions } from '../../index.js';
@@ -27,6 +26,7 @@ import { withOutageNotices } from '../shared/outage-notices.js';
 import { frameEntry } from '../shared/frames.js';
 import { Output } from '../shared/output.js';
 import { Interruption } from '../shared/interruption.js';
+import { tailCursor } from './cursors/tail-cursor.js';
 
 interface TailCommandOptions extends ClusterOptions, NodeOption, JsonOption {
   readonly from: number | 'start' | 'end';
@@ -66,7 +66,7 @@ export function tailCommand(): Command {
     )
     .option(
       '--cursor <name>',
-      'resume at this cursor and save the progress; --from, --last and --since apply only if it is new',
+      'resume at this cursor and move it, unless a consumer holds it; --from, --last and --since apply only if it is new',
     )
     .option('-f, --follow', 'keep printing new entries until interrupted')
     .addOption(new Option('--limit <count>', 'stop after this many entries').argParser(parseLimit))
@@ -104,34 +104,38 @@ async function tail(
 ): Promise<void> {
   const { since, last, cursor, limit, lineage, follow, node } = options;
   const output = new Output();
-  const interrupted = cursor === undefined ? undefined : interruption.listen();
-  // A write fails after the loop has begun to wait for the next entry, which may never come.
-  const signal = AbortSignal.any([deadline, output.ended, ...(interrupted ? [interrupted] : [])]);
   const from = (since ?? last) === undefined ? options.from : undefined;
-  const range: ReadOptions = { from, since, last, cursor, limit, lineage, follow, node };
+  const range: ReadOptions = { from, since, last, limit, lineage, follow, node };
   const mayDecode = options.log === machineLogName || (process.stdout.isTTY && !options.json);
   const content = new LogContent(client, options.log);
+  // A write fails after the loop has begun to wait for the next entry, which may never come.
+  const signal = AbortSignal.any([deadline, output.ended]);
+  const print = async (entry: Entry): Promise<void> => {
+    const decodes = mayDecode && isRecord(entry.data) && (await content.holdsMachines({ signal }));
+    const parts = partsOf(entry, decodes ? decodeEntry(entry.data) : undefined, options);
+    for (const part of parts) await output.write(part);
+  };
+  if (cursor !== undefined)
+    return tailCursor({
+      client,
+      cursor: { name: cursor, log: options.log },
+      range,
+      output,
+      signal: AbortSignal.any([deadline, interruption.listen()]),
+      // The entry is done when this resolves, so it must have left the process by then.
+      write: (entry) => print(entry).then(() => output.flush()),
+    });
   try {
     for await (const entry of client.read({ ...range, signal })) {
-      const decodes =
-        mayDecode && isRecord(entry.data) && (await content.holdsMachines({ signal }));
-      const parts = partsOf(entry, decodes ? decodeEntry(entry.data) : undefined, options);
-      if (interrupted === undefined) for (const part of parts) await output.write(part);
-      else await untilAborted(writeThrough(output, parts), interrupted);
+      await print(entry);
       if (output.ended.aborted) break;
     }
   } catch (error) {
-    // `flush` reports a failed output, and the process ends by the signal that interrupted it.
+    // `flush` reports a failed output.
     if (asLogLogError(error).code !== 'CANCELLED') throw error;
   } finally {
-    if (interrupted?.aborted !== true) await output.flush();
+    await output.flush();
   }
-}
-
-/** With a cursor, asking for the next entry marks this one as done, so it must have left the process by then. */
-async function writeThrough(output: Output, parts: readonly (Buffer | string)[]): Promise<void> {
-  for (const part of parts) await output.write(part);
-  await output.flush();
 }
 
 function partsOf(

@@ -4,6 +4,7 @@ import { replicaProblems } from '../catalogue.js';
 import { formatElapsed, formatSize } from '../../common/wording.js';
 import type { ListLogsReply, LogInfo } from '../../proto/logs.js';
 import { isMachineLog, machineLogName } from '../../proto/machine-log.js';
+import type { Consumers } from './consumer-rows.js';
 import type { Finding } from './finding-kinds.js';
 import { findingsOfKind } from './finding-kinds.js';
 import type { JobsCheck } from './job-checks.js';
@@ -34,6 +35,7 @@ export interface LogsCheck {
   readonly failure?: string;
   /** Includes the default log. */
   readonly zoneRisks: readonly ZoneRisk[];
+  readonly consumers?: Consumers;
   readonly groups?: readonly Finding[];
   readonly jobs?: JobsCheck;
   readonly shards?: readonly Finding[];

@@ -1,8 +1,11 @@
-/** The consumers of several logs, for `loglog status`, `loglog cursors` and the console. Lag is never a problem. */
+/** The consumers of several logs, for `loglog status`, `loglog cursors` and the console. */
 import type { Client } from '../client.js';
 import { asLogLogError } from '../../proto/errors.js';
 import { allLogs } from '../../proto/logs.js';
-import { isConsumerCursor } from '../../proto/protective-cursors.js';
+import type { ClusterStatus } from '../calls.js';
+import { internal } from '../internal.js';
+import type { LogsCheck } from './catalogue-checks.js';
+import { isServed } from './log-checks.js';
 import type { ConsumerRow, Consumers } from './consumer-rows.js';
 
 /** Failures that mean that a log is not the caller's concern. */
@@ -17,8 +20,8 @@ export async function consumersIn(
   const unchecked: (string | null)[] = [];
   const rowsOf = async (log: string | null): Promise<ConsumerRow[]> => {
     try {
-      const cursors = await (log === null ? client : client.log(log)).cursors({ timeoutMs });
-      return cursors.filter(({ name }) => isConsumerCursor(name)).map((each) => ({ log, ...each }));
+      const own = log === null ? client : client.log(log);
+      return (await own[internal].consumers({ timeoutMs })).map((each) => ({ log, ...each }));
     } catch (error) {
       if (!omittedCodes.has(asLogLogError(error).code)) unchecked.push(log);
       return [];
@@ -26,6 +29,18 @@ export async function consumersIn(
   };
   const rows = (await Promise.all(logs.map(rowsOf))).flat();
   return { rows: rows.sort((one, other) => other.oldestWaitMs - one.oldestWaitMs), unchecked };
+}
+
+/** `status` is that of the log `selected`. A log without a leader cannot answer, and has a finding of its own. Never rejects. */
+export function checkConsumers(
+  client: Client,
+  { leader }: ClusterStatus,
+  { logs }: LogsCheck,
+  timeoutMs: number,
+  selected: string | null = null,
+): Promise<Consumers> {
+  const named = logs.flatMap(({ log }) => (isServed(log) ? [log.name] : []));
+  return consumersIn(client, leader === null ? named : [selected, ...named], timeoutMs);
 }
 
 /** The names of the logs in the catalogue that the caller may see. It needs no quorum, and is empty if no node answers. */

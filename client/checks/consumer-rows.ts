@@ -1,4 +1,6 @@
-/** The consumers of several logs. The page of the console uses these types too, so this file imports nothing. */
+/** The consumers of several logs. The page of the console uses these types too, so they need nothing of Node.js. */
+import type { ConsumerFailure, CursorHolder } from '../../proto/cursor-lease.js';
+
 export interface ConsumerRow {
   /** Null for the default log. */
   readonly log: string | null;
@@ -6,6 +8,10 @@ export interface ConsumerRow {
   readonly offset: number;
   readonly lagBytes: number;
   readonly oldestWaitMs: number;
+  /** The start of the log, if entries that the consumer has not read were removed. */
+  readonly firstOffset?: number;
+  readonly holder?: CursorHolder;
+  readonly failure?: ConsumerFailure;
 }
 
 export interface Consumers {

@@ -22,6 +22,7 @@ const diskFull = 'troubleshooting.md#disk-full';
 const failedReplica = 'troubleshooting.md#failed-replica-of-a-named-log';
 const machineLog = 'named-logs.md#the-reserved-log';
 const nonVoter = 'troubleshooting.md#host-does-not-vote';
+const consumers = 'troubleshooting.md#stuck-consumer';
 const groups = 'troubleshooting.md#consumer-group-behind';
 const keyLimit = 'troubleshooting.md#key-limit';
 const archive = 'archive.md#monitoring-and-outages';
@@ -48,6 +49,8 @@ export const findingKinds = {
   replicaFailed: problem('Replica failed', failedReplica),
   unregistered: problem('Replica is unregistered', failedReplica),
   shardUnavailable: problem('Shard unavailable', 'named-logs.md#sharded-streams'),
+  consumerFailing: problem('Consumer keeps failing', consumers),
+  consumerMissed: problem('Consumer has missed entries', consumers),
   groupParked: problem('Consumer group has parked streams', groups),
   groupMissed: problem('Consumer group has missed data', groups),
   archiveFails: problem('Archiving fails', archive),
@@ -73,6 +76,7 @@ export const findingKinds = {
   slowLinks: notice('Slow peer links', 'troubleshooting.md#slow-leader'),
   repaired: notice('Corrupt data was repaired', 'troubleshooting.md#data-corruption'),
   replicationBehind: notice('Replication is behind', 'troubleshooting.md#replication-lag'),
+  consumerRetrying: notice('Consumer is retrying', consumers),
   deadLetters: notice('Consumer group has dead letters', groups),
   groupMissedEarlier: notice('Consumer group has missed data in the past', groups),
   salvage: notice('Shards have lost all replicas', failedReplica),

@@ -8,6 +8,7 @@ import {
   notes,
   zoneProblems,
 } from './catalogue-checks.js';
+import { consumerFindings } from './consumer-findings.js';
 import { growthFindings, linkFindings } from './fault-tolerance.js';
 import type { Finding } from './finding-kinds.js';
 import { findingsOfKind, severityOf } from './finding-kinds.js';
@@ -35,6 +36,7 @@ export function findingsOf(status: ClusterStatus, check: LogsCheck, nowMs: numbe
     ...dataProblems(status, check),
     ...zoneProblems(status, check),
     ...spaceFindings(status, check),
+    ...(check.consumers?.rows.flatMap(consumerFindings) ?? []),
     ...(check.groups ?? []),
     ...jobFindings(check.jobs),
     ...notes(check),

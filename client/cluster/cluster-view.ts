@@ -34,6 +34,8 @@ export interface Environment {
   readonly logger?: Logger;
   /** Reports a failure that must not go unnoticed, if there is no logger. */
   readonly emitWarning?: (message: string) => void;
+  /** Describes this process to an operator, as the holder of a cursor. */
+  readonly processName?: string;
   /** The id of the node that runs in this process. */
   readonly localNode?: string;
   /** That node's logger, for the machines that are opened on this client. */

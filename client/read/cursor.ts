@@ -52,7 +52,7 @@ export class Cursor {
 
   /**
    * Records that every entry before `offset` has been processed. Each call writes to the log, so save periodically
-   * rather than after every entry. The write is skipped if only cursor saves lie between the old and the new position.
+   * rather than after every entry. A running `consume` continues at the new position. The write is skipped if only cursor saves lie between the old and the new position.
    *
    * ```js
    * const cursor = client.cursor('audit');
@@ -129,7 +129,7 @@ export function readCursorsReply(
 ): Promise<ReadCursorsReply> {
   return ask(cluster, signal, {
     what: 'reading the cursors',
-    route: { type: 'any' },
+    route: { type: request.withConsumers === true ? 'leader' : 'any' },
     attemptTimeoutMs: stallMsMax,
     ask: (service, attempt) => service.readCursors({ ...request, ...cluster.identity() }, attempt),
   });

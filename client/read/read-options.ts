@@ -4,8 +4,6 @@ import type { OptionTypes } from '../../common/option-types.js';
 import { checkOptions, optionTypes, shown } from '../../common/option-types.js';
 import { parseTimeOrAge } from '../../common/parse/time.js';
 import { LogLogError } from '../../proto/errors.js';
-import { isConsumerCursor } from '../../proto/protective-cursors.js';
-import { checkName } from '../arguments.js';
 import { checkReaderRelease } from '../earlier-copy.js';
 
 /** Options of `client.read`. Without any, it reads from the start of the log to its current end. */
@@ -19,13 +17,6 @@ export interface ReadOptions {
   readonly since?: Date | number | string | undefined;
   /** Starts this many entries before `to`, or before the end of the log. Entries are still returned in log order. */
   readonly last?: number | undefined;
-  /**
-   * Resumes at the cursor with this name, and saves the progress to it. An entry counts as processed when the loop
-   * requests the next one, so delivery is at least once. `from`, `since` and `last` apply only if the cursor does not
-   * exist yet. A cursor does not exclude other readers. To keep one replica active, read within `locks.request`, and
-   * pass its `signal`.
-   */
-  readonly cursor?: string | undefined;
   /**
    * The lineage that `from` was saved in, as returned by `end()`. Reading fails with HISTORY_CHANGED
    * if the cluster has been restored or recovered since.
@@ -55,14 +46,13 @@ export interface ReadOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-const readOptionTypes: OptionTypes<ReadOptions> = {
+export const readOptionTypes: OptionTypes<ReadOptions> = {
   from: optionTypes.position,
   since: {
     what: "a valid Date, milliseconds since 1970, an ISO 8601 date or an age such as '10m'",
     accepts: (value) => Number.isFinite(timeOf(value, 0)),
   },
   last: optionTypes.limit,
-  cursor: optionTypes.text,
   lineage: { ...optionTypes.offset, code: 'INVALID_ARGUMENT' },
   to: optionTypes.endOffset,
   limit: optionTypes.limit,
@@ -80,23 +70,23 @@ export function checkReadOptions(options: ReadOptions): void {
       "read has no option records; remove it: a log returns only what was appended to it, and client.log('_machines') has the records of state machines";
     throw new LogLogError('INVALID_ARGUMENT', message);
   }
-  checkOptions('read', options, readOptionTypes);
-  checkReaderRelease(options);
-  const starts = (['from', 'since', 'last'] as const).filter((name) => options[name] !== undefined);
-  if (starts.length > 1) {
-    const message = `options ${starts.join(' and ')} of read each set where it begins; pass only one of them`;
+  if ('cursor' in options && options.cursor !== undefined) {
+    const call = `client.consume(${shown(options.cursor)}, { follow: ${options.follow === true} }, async (entry) => { … })`;
+    const message = `option cursor of read was removed in LogLog 0.13.0; move the body of the loop into await ${call}, which resumes at the saved position and needs no lock`;
     throw new LogLogError('INVALID_ARGUMENT', message);
   }
-  if (options.cursor !== undefined) checkConsumerName(options.cursor);
+  checkOptions('read', options, readOptionTypes);
+  checkReaderRelease(options);
+  checkOneStart('read', options);
 }
 
-function checkConsumerName(name: string): void {
-  checkName('cursor', name);
-  // The log stores UTF-8, so it would return another name than the one that was saved.
-  if (!name.isWellFormed())
-    throw new LogLogError('INVALID_ARGUMENT', 'cursor must be well-formed Unicode text');
-  if (isConsumerCursor(name)) return;
-  const message = `cursor ${shown(name)} is reserved for a state machine, whose state could be lost if a reader moved it; choose another name`;
+export function checkOneStart(
+  call: string,
+  options: Pick<ReadOptions, 'from' | 'since' | 'last'>,
+): void {
+  const starts = (['from', 'since', 'last'] as const).filter((name) => options[name] !== undefined);
+  if (starts.length <= 1) return;
+  const message = `options ${starts.join(' and ')} of ${call} each set where it begins; pass only one of them`;
   throw new LogLogError('INVALID_ARGUMENT', message);
 }
 

@@ -1,5 +1,7 @@
 /** How much a reader requests, so that a short read does not pay for the read-ahead of a long one. */
 
+export const pageBytesDefault: number = 2 ** 20;
+
 /** Pages requested ahead of the reader: enough to keep the connection busy. */
 export const pageCreditsMax = 4;
 

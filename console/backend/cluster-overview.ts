@@ -10,6 +10,7 @@ import type { Route } from '../../streams/state/stream-command.js';
 import type { Streams } from '../../streams/streams.js';
 import type { CheckedLog, LogsCheck } from '../../client/checks/catalogue-checks.js';
 import { commitOffsetOf, replicaLagBytes } from '../../client/checks/catalogue-checks.js';
+import { checkConsumers } from '../../client/checks/consumer-lags.js';
 import type { Finding } from '../../client/checks/finding-kinds.js';
 import { findingKinds } from '../../client/checks/finding-kinds.js';
 import { faultTolerance } from '../../client/checks/fault-tolerance.js';
@@ -50,7 +51,7 @@ interface Survey {
   readonly check: LogsCheck;
 }
 
-type MachinesCheck = Required<Pick<LogsCheck, 'shards' | 'groups' | 'jobs'>>;
+type MachinesCheck = Required<Pick<LogsCheck, 'shards' | 'consumers' | 'groups' | 'jobs'>>;
 
 type ReplicasCheck = Omit<CheckedLog, 'log' | 'earlierOffset'>;
 
@@ -158,12 +159,13 @@ export class ClusterSurvey {
   /** During an outage these checks run into their timeouts, which must not delay the state of the nodes. */
   async #checkMachines(status: ClusterStatus, logs: LogsCheck): Promise<MachinesCheck> {
     const next = this.#machines.get(leaderAgeMsMax, async () => {
-      const [shards, groups, jobs] = await Promise.all([
+      const [shards, consumers, groups, jobs] = await Promise.all([
         checkShards(this.#client, status, logs, machinesTimeoutMs),
+        checkConsumers(this.#client, status, logs, machinesTimeoutMs),
         checkGroups(this.#client, status, machinesTimeoutMs, this.#sources.streams?.()),
         checkJobs(this.#client, status, machinesTimeoutMs),
       ]);
-      this.#lastMachines = { check: { shards, groups, jobs }, atMs: performance.now() };
+      this.#lastMachines = { check: { shards, consumers, groups, jobs }, atMs: performance.now() };
       return this.#lastMachines.check;
     });
     const last = this.#lastMachines;

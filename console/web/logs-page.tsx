@@ -1,5 +1,7 @@
 /** The list of logs. */
 import type { VNode } from 'preact';
+import type { ConsumerRow } from '../../client/checks/consumer-rows.js';
+import { logFlags } from '../../client/consume/cursor-commands.js';
 import { formatSize, shardText } from '../../common/wording.js';
 import type { LogRow } from '../backend/console-messages.js';
 import { reservedLog } from '../backend/console-messages.js';
@@ -100,6 +102,43 @@ function SpaceTable({ logs }: { logs: readonly LogRow[] }): VNode {
   );
 }
 
+function ConsumerLine({ row }: { row: ConsumerRow }): VNode {
+  const { log, name, offset, lagBytes, oldestWaitMs, holder, failure, firstOffset } = row;
+  const command = (verb: string, ...operands: string[]): VNode => (
+    <code>{commandLine(`cursors ${verb}`, [name, ...operands], logFlags(row))}</code>
+  );
+  return (
+    <>
+      <tr>
+        <td class="name">{visibleName(name)}</td>
+        <td>{logTitle(log ?? '')}</td>
+        <td>{holder === undefined ? absent : visibleName(holder.process ?? 'unknown')}</td>
+        <td class="number mono">{offset}</td>
+        <td class="number">{formatSize(lagBytes)}</td>
+        <td class="number">{lagBytes === 0 ? absent : duration(oldestWaitMs)}</td>
+      </tr>
+      {firstOffset !== undefined && (
+        <tr>
+          <td colSpan={6} class="prose">
+            <Badge tone="critical">missed entries</Badge> To continue without them, run{' '}
+            {command('set', 'start')}.
+          </td>
+        </tr>
+      )}
+      {firstOffset === undefined && failure !== undefined && (
+        <tr>
+          <td colSpan={6} class="prose">
+            <Badge tone="warning">attempt {failure.attempts} failed</Badge>{' '}
+            {visibleName(failure.error)}
+            <br />
+            See {command('show')}, and fix the cause or run {command('skip')}.
+          </td>
+        </tr>
+      )}
+    </>
+  );
+}
+
 function ConsumerTable(): VNode {
   const { rows = [], unchecked = [], count = 0 } = useQuery('consumers', {}).value ?? {};
   return (
@@ -111,24 +150,26 @@ function ConsumerTable(): VNode {
               <tr>
                 <th>Consumer</th>
                 <th>Log</th>
+                <th>Holder</th>
                 <th class="number">Offset</th>
                 <th class="number">Lag</th>
                 <th class="number">Oldest wait</th>
               </tr>
             </thead>
             <tbody>
-              {rows.map(({ log, name, offset, lagBytes, oldestWaitMs }) => (
-                <tr key={`${log ?? ''} ${name}`}>
-                  <td class="name">{visibleName(name)}</td>
-                  <td>{logTitle(log ?? '')}</td>
-                  <td class="number mono">{offset}</td>
-                  <td class="number">{formatSize(lagBytes)}</td>
-                  <td class="number">{lagBytes === 0 ? absent : duration(oldestWaitMs)}</td>
-                </tr>
+              {rows.map((row) => (
+                <ConsumerLine key={`${row.log ?? ''} ${row.name}`} row={row} />
               ))}
             </tbody>
           </table>
         </section>
+      )}
+      {rows.length > 0 && (
+        <p class="muted">
+          To inspect a consumer, run <code>{commandLine('cursors show', ['NAME'])}</code>. The
+          commands <code>skip</code>, <code>set</code> and <code>remove</code> repair it. Add{' '}
+          <code>--log</code> for a named log.
+        </p>
       )}
       {count > rows.length && (
         <p class="muted">

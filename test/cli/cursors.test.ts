@@ -1,6 +1,6 @@
 /** What `loglog cursors` lists, in virtual time. */
 import t from 'tap';
-import { listCursors } from '../../cli/commands/cursors.js';
+import { listCursors } from '../../cli/commands/cursors/cursors.js';
 import { EventSite } from '../client/event-site.js';
 
 t.test('a named log that is down does not take the whole timeout of the command', async (t) => {

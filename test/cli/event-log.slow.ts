@@ -43,7 +43,7 @@ t.test('tail --cursor resumes after a limit, a closed output and a signal', asyn
   t.same(await shell.lines(...tail, '--limit', '1'), ['b']);
   const unread = start(t, ...tail);
   unread.child.stdout.destroy();
-  t.equal(await unread.ended, 0);
+  t.equal(await unread.ended, 1);
   const follower = start(t, ...tail, '--follow');
   await until('the entry that was not written', () => follower.stdout === 'c\n');
   follower.child.kill('SIGTERM');

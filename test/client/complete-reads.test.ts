@@ -59,7 +59,6 @@ for (const [how, code] of [
   t.test(`${how} ends only a follower without an error`, async (t) => {
     const cases: [ReadOptions, unknown][] = [
       [{}, [2, code]],
-      [{ cursor: 'mailer' }, [2, code]],
       [{ limit: 2 }, [2]],
       [{ follow: true }, [2]],
     ];

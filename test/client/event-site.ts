@@ -2,6 +2,7 @@
 import type { Test } from 'tap';
 import type { Client } from '../../client/client.js';
 import { createClient } from '../../client/client.js';
+import type { LogConsumeOptions } from '../../client/consume/consume-options.js';
 import type { ReadOptions } from '../../client/read/read-options.js';
 import { quiet } from '../../common/logger.js';
 import { ProcessClock } from '../../testing/process-clock.js';
@@ -54,6 +55,14 @@ export class EventSite {
 
   async texts(options: ReadOptions = {}): Promise<string[]> {
     return textsOf(await this.run(collect(this.log.read(options))));
+  }
+
+  /** Runs a consumer until it has caught up. */
+  async consumed(name: string, options: LogConsumeOptions = {}): Promise<string[]> {
+    const texts: string[] = [];
+    const all = { ...options, follow: false };
+    await this.run(this.log.consume(name, all, ({ data }) => texts.push(data.toString())));
+    return texts;
   }
 
   async end(): Promise<number> {

@@ -22,7 +22,7 @@ t.test('a consumer that is behind is named, with the highest allowed offset', as
   });
   t.equal((await site.texts()).length, 20);
   t.ok((await site.run(log.trim(position))).firstOffset > 0);
-  t.equal((await site.texts({ cursor: 'mailer' })).length, 10);
+  t.equal((await site.consumed('mailer')).length, 10);
   await site.run(log.cursor('later').remove());
   const { firstOffset } = await site.run(log.trim(await site.end()));
   t.ok(firstOffset > position, 'a cursor that has read everything holds nothing');

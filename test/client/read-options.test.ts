@@ -81,13 +81,16 @@ for (const kind of ['named', 'trimmed', 'archived'] as const) {
     t.equal((archive?.localOffset ?? firstOffset) > 0, kind !== 'named');
     const all = await site.run(collect(site.log.read()));
     const agrees = async (options: ReadOptions, hasCursor: boolean): Promise<boolean> => {
-      const cursor = hasCursor ? 'model' : undefined;
-      const found = await offsetsOf(site, { ...options, cursor });
-      if (found.join() !== expected(all, options).join()) return false;
-      if (cursor === undefined) return true;
-      const rest = await offsetsOf(site, { ...options, cursor, limit: undefined });
-      await site.run(site.log.cursor(cursor).remove());
-      return [...found, ...rest].join() === expected(all, { ...options, limit: undefined }).join();
+      if (!hasCursor)
+        return (await offsetsOf(site, options)).join() === expected(all, options).join();
+      const { from, since, last } = options;
+      const found: number[] = [];
+      const start = { from, since, last };
+      await site.run(
+        site.log.consume('model', { ...start, follow: false }, ({ offset }) => found.push(offset)),
+      );
+      await site.run(site.log.cursor('model').remove());
+      return found.join() === expected(all, start).join();
     };
     const property = fc.asyncProperty(anyOptions(all), fc.boolean(), agrees);
     await t.resolves(fc.assert(property, { numRuns: runs(80, 1500), endOnFailure: true }));
@@ -109,18 +112,12 @@ t.test('contradictory and invalid options are refused', async (t) => {
   const site = await EventSite.start(t);
   const cases: [ReadOptions, RegExp][] = [
     [{ from: 0, last: 1 }, /options from and last .* only one/],
-    [{ since: 0, last: 1, cursor: 'a' }, /options since and last/],
+    [{ since: 0, last: 1 }, /options since and last/],
     [{ since: new Date('never') }, /since of read must be a valid Date/],
     [{ since: '2026-02-30' }, /since of read must be/],
     [{ last: 0 }, /positive integer/],
-    [{ cursor: '' }, /1 to 256 bytes/],
-    [{ cursor: '\ud800' }, /well-formed/],
-    [{ cursor: 'machine/streams' }, /reserved/],
-    [{ cursor: 'archive/streams' }, /reserved/],
-    [{ cursor: 'a', from: 2 ** 40 }, /beyond the end/],
   ];
   for (const [options, message] of cases) await t.rejects(site.texts(options), { message });
-  t.same(await site.run(site.log.cursors()), []);
 });
 
 t.test('a short read transfers little more than its entries', async (t) => {

@@ -49,8 +49,9 @@ for (const how of ['restore', 'recovery'])
     t.ok(rejected.length > 0.9 * (end - point), `${rejected.length} of ${end - point}`);
 
     const from = (entries[1]?.offset ?? 0) + 2;
-    for (const options of [{}, { follow: true }, { cursor: 'new' }])
+    for (const options of [{}, { follow: true }])
       t.equal(await codeOf({ from, ...options }), 'HISTORY_CHANGED');
+    await t.rejects(site.consumed('new', { from }), { code: 'HISTORY_CHANGED' });
     t.equal(await site.run(log.cursor('new').position()), undefined);
     t.same(await site.texts({ from, lineage }), ['', 'three', 'last']);
     t.same(await site.texts({ from: point }), ['one', '', 'three', 'last'], 'the remedy');

@@ -112,6 +112,16 @@ t.test('the console of a development cluster', { skip }, async (t) => {
     t.match(await page.locator('aside pre').textContent(), /^000000 {2}3c 73 63/);
     await page.keyboard.press('2');
     await page.getByLabel('Consumers').getByText(markup).waitFor();
+    const fail = () => Promise.reject(new Error(`refused ${markup}`));
+    const worker = await orders.consume('mailer', { onError() {} }, fail);
+    await page.getByLabel('Consumers').getByText(`refused ${markup}`).waitFor();
+    await page
+      .getByLabel('Consumers')
+      .getByText('loglog cursors skip mailer --log orders')
+      .waitFor();
+    t.equal(await page.locator('main script, main img').count(), 0);
+    await worker.close();
+    await orders.cursor('mailer').remove();
     await page.goBack();
   });
 

@@ -12,10 +12,13 @@ import { faultTolerance } from '../../client/checks/fault-tolerance.js';
 import type { Finding } from '../../client/checks/finding-kinds.js';
 import { findingKinds } from '../../client/checks/finding-kinds.js';
 import { findingsOf } from '../../client/checks/findings.js';
+import { internal } from '../../client/internal.js';
 import { ClusterSurvey, groupedByKind } from '../../console/backend/cluster-overview.js';
 import type { Client, ClusterStatus, LogInfo } from '../../index.js';
 import type { JobSummary } from '../../proto/job-summary.js';
+import { EventSite } from '../client/event-site.js';
 import { ShardedCluster } from '../streams/sharded-cluster.js';
+import { trimPastCursors } from '../support/trim-past-cursors.js';
 
 const everything = { sees: () => true, reads: () => true };
 
@@ -38,6 +41,26 @@ async function agreed(client: Client, exitsWith3: boolean): Promise<string[]> {
   );
   return findings.map(({ title }) => title);
 }
+
+t.test('both report a consumer that fails, and one that retention has passed', async (t) => {
+  const site = await EventSite.start(t);
+  const found = (exitsWith3: boolean) => site.run(agreed(site.log, exitsWith3));
+  await site.append('x'.repeat(60_000), 'y'.repeat(60_000), 'z');
+  const worker = await site.run(site.log.consume('mailer', () => Promise.reject(new Error('no'))));
+  await site.pass(2000);
+  t.same(await found(false), ['Consumer is retrying']);
+  await site.pass(20_000);
+  t.same(await found(true), ['Consumer keeps failing']);
+  const survey = new ClusterSurvey({ client: site.log, retention: {} });
+  const stranger = await site.run(survey.overview({ ...everything, reads: () => false }, []));
+  t.same(stranger.findings, [], 'only readers of the log see the error');
+  await site.run(worker.close());
+  await site.run(trimPastCursors(site.log));
+  await site.pass(1000);
+  t.same(await found(true), ['Consumer has missed entries']);
+  await site.run(site.log[internal].setCursor('mailer', { from: 'start' }));
+  t.same(await found(false), []);
+});
 
 t.test('both follow the failures of a group and of a node', async (t) => {
   const sharded = await ShardedCluster.start(1);

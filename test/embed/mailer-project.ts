@@ -14,8 +14,8 @@ const send = `
   import { setTimeout as sleep } from 'node:timers/promises';
   const { REPLICA, HABIT } = process.env;
   if (HABIT === 'handler') process.on('SIGTERM', () => {});
-  export function send(data) {
-    appendFileSync('sent', REPLICA + ' ' + JSON.parse(data).account + '\\n');
+  export function send(data, { idempotencyKey }) {
+    appendFileSync('sent', [REPLICA, JSON.parse(data).account, idempotencyKey, Date.now()].join(' ') + '\\n');
     if (HABIT !== 'synchronous') return sleep(10);
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10);
   }`;
@@ -34,7 +34,16 @@ export function eventOf(number: number): string {
   return JSON.stringify({ account: number, amount: 1 });
 }
 
-export function sentIn(project: string): { replica: string; number: number }[] {
-  const lines = readFileSync(join(project, 'sent'), 'utf8').matchAll(/^(\S+) (\d+)\n/gm);
-  return [...lines].map(([, replica = '', number]) => ({ replica, number: Number(number) }));
+export function sentIn(
+  project: string,
+): { replica: string; number: number; id: string; atMs: number }[] {
+  const lines = readFileSync(join(project, 'sent'), 'utf8').matchAll(
+    /^(\S+) (\d+) (\S+) (\d+)\n/gm,
+  );
+  return [...lines].map(([, replica = '', number, id = '', atMs]) => ({
+    replica,
+    number: Number(number),
+    id,
+    atMs: Number(atMs),
+  }));
 }

@@ -3,24 +3,92 @@ import { breaks } from './mutation.js';
 import type { Mutation } from './mutation.js';
 
 const consumer = 'a consumer misses nothing';
+const holder = 'only the holder moves a cursor';
 const start = 'a read begins where it is told';
 const age = 'old entries go by themselves';
 
 export const consumerMutations: readonly Mutation[] = [
   breaks(consumer, 'delivered-is-done', 'saves the entry that is being processed', [
-    '[this.#done, this.#page]',
-    '[this.#delivered, this.#page]',
-    'Consumer',
+    'await handler(delivery);',
+    'tenure.done = entry.end; await handler(delivery);',
+    '#deliverPage',
   ]),
-  breaks(consumer, 'save-without-point', 'saves a position into a restored log', [
-    'point: pointAfter(header)',
-    '',
-    'Consumer',
+  breaks(consumer, 'failed-is-done', 'continues after a failed entry', [
+    'await this.#retry(entry, delivery, error);',
+    ';',
+    'Deliveries',
+  ]),
+  breaks(consumer, 'point-unchecked', 'saves a position into a reverted log', [
+    'request.move?.point',
+    'undefined',
+    'holdCursor',
   ]),
   breaks(consumer, 'later-start-wins', 'overwrites the start of a cursor that was just created', [
-    'offset, ifAbsent: true,',
-    'offset,',
-    'startOfCursor',
+    '{ name, ...position, ifAbsent: true }',
+    '{ name, ...position }',
+    'ensureCursor',
+  ]),
+  breaks(
+    consumer,
+    'lost-cursor-kept-ahead',
+    'creates a lost cursor after the entries of a restored log',
+    ['Math.min(offset, restoredAt)', 'known.end', 'recreateCursor'],
+  ),
+  breaks(consumer, 'id-is-offset', 'reuses an ID after a restore', [
+    'chain.slice(0, idChainDigits)',
+    'batchOffset',
+    'Deliveries',
+  ]),
+  breaks(consumer, 'future-wait-unmeasured', 'reports no wait for an entry with a future time', [
+    'this.#arrivals.note(dataEnd, clock.monotonicMs());',
+    ';',
+    'CursorLags',
+  ]),
+  breaks(
+    consumer,
+    'missed-entries-unreported',
+    'does not report that retention has passed a cursor',
+    ['lag.offset < missedBefore', 'false', '#consumersOf'],
+  ),
+  breaks(holder, 'move-from-anywhere', 'applies a delayed save', [
+    'move.expect !== saved',
+    'false',
+    'CursorLeases',
+  ]),
+  breaks(holder, 'move-in-any-epoch', 'applies the save of an earlier epoch', [
+    '(epoch ?? hold.epoch) === hold.epoch',
+    'true',
+    '#holdOf',
+  ]),
+  breaks(holder, 'set-keeps-hold', 'lets a holder overwrite what an operator has set', [
+    'const saving = orderer.saveCursor(name, offset);',
+    'const saving = orderer.saveCursor(name, offset, hold);',
+    'Service',
+  ]),
+  breaks(holder, 'skip-unconditional', 'skips from a position that the cursor has left', [
+    'expect !== undefined && expect !== saved',
+    'false',
+    'Service',
+  ]),
+  breaks(holder, 'election-frees-cursor', 'lets a standby take over after an election', [
+    'clock.monotonicMs() + leaseMs',
+    '0',
+    'review',
+  ]),
+  breaks(holder, 'expired-holder-continues', 'begins entries without a lease', [
+    'await this.#tenure.renewed(signal);',
+    ';',
+    'Deliveries',
+  ]),
+  breaks(holder, 'removed-cursor-recreated', 'begins again after its cursor was removed', [
+    'if (lineage === this.#known.lineage) throw this.#removed();',
+    ';',
+    'Consumer',
+  ]),
+  breaks(holder, 'rewind-below-start', 'puts a cursor back before the start of the log', [
+    'Math.min(saved, store.tip.firstOffset)',
+    '0',
+    'CursorLeases',
   ]),
   breaks(consumer, 'trimmed-entries-skipped', 'passes over trimmed entries silently', [
     'base.dataEnd > offset',

@@ -148,11 +148,13 @@ export const areas: readonly Area[] = [
     isCore: false,
     tests: [
       'client/consumer.test.js',
+      'client/consumer-replicas.test.js',
       'server/replica/age-limit.test.js',
       'client/read-options.test.js',
       'client/complete-reads.test.js',
       'client/saved-offsets.test.js',
       'client/manual-trim.test.js',
+      'simulation/client/consumers.slow.js',
     ],
   },
   {

@@ -1,6 +1,7 @@
 /** `loglog status`: shows the state of the cluster, and fails if a check finds a problem. */
 import type { Command } from 'commander';
 import type { LogsCheck } from '../../../client/checks/catalogue-checks.js';
+import { checkConsumers } from '../../../client/checks/consumer-lags.js';
 import { checkGroups } from '../../../streams/checks/group-checks.js';
 import { checkJobs } from '../../../client/checks/job-checks.js';
 import { checkShards } from '../../../streams/checks/shard-checks.js';
@@ -15,13 +16,16 @@ import {
   timeoutOption,
   withClient,
 } from '../../shared/command-options.js';
+import { consumerLines } from '../../shared/consumer-table.js';
 import { printLines, printResult } from '../../shared/output.js';
 import { withNamedTarget } from '../../shared/suggested-command.js';
-import { checkConsumers } from './status-consumers.js';
 import { problemIn, statusJson, statusLines } from './status-report.js';
 
 /** A node that takes longer to answer counts as unreachable. */
 const answerTimeoutMs = 3000;
+
+/** `--json` has all consumers. */
+const shownConsumersMax = 20;
 
 const upgradeNote =
   "note: an upgrade is pending; when every process runs this release and you will not roll back, run 'loglog upgrade'";
@@ -31,7 +35,7 @@ export function statusCommand(): Command {
     .addOption(logOption())
     .description(
       'Show the leader and the state of every node, and check the replicas, zones, archive and space of every ' +
-        'log, whether every shard serves its streams, and whether consumer groups have parked streams or missed data. Also shows the lag of consumers, job queues, held locks and the number of keys. Exits with status 3 if there is no leader, a node is unreachable, or a problem is found.',
+        'log, whether every shard serves its streams, and whether consumers and consumer groups keep failing or have missed data. Also shows the lag of consumers, job queues, held locks and the number of keys. Exits with status 3 if there is no leader, a node is unreachable, or a problem is found.',
     )
     .addOption(timeoutOption('each node', '3s'))
     .addHelpText('after', examples('loglog status', 'loglog status --json | jq .leader'))
@@ -43,14 +47,14 @@ export function statusCommand(): Command {
         const logs =
           options.log === undefined
             ? await checkCluster(client, status, timeoutMs)
-            : checkSelectedLog(options.log, status);
+            : await checkOneLog(client, options.log, status, timeoutMs);
         problem = problemIn(status, logs);
         const upgradePending =
           options.log === undefined ? await checkUpgrade(client, status, timeoutMs) : null;
-        const consumers = await checkConsumers(client, options.log, status, logs, timeoutMs);
+        const { consumers = { rows: [], unchecked: [] } } = logs;
         const lines = [
           ...statusLines(status, logs),
-          ...consumers.lines,
+          ...consumerLines(consumers, shownConsumersMax),
           ...(upgradePending ? [upgradeNote] : []),
         ];
         // printResult would escape the colors of the lines.
@@ -77,6 +81,16 @@ async function checkUpgrade(
   return isUpgradePending(client, timeoutMs).catch(() => null);
 }
 
+async function checkOneLog(
+  client: Client,
+  log: string,
+  status: ClusterStatus,
+  timeoutMs: number,
+): Promise<LogsCheck> {
+  const logs = checkSelectedLog(log, status);
+  return { ...logs, consumers: await checkConsumers(client, status, logs, timeoutMs, log) };
+}
+
 export async function checkCluster(
   client: Client,
   status: ClusterStatus,
@@ -86,6 +100,7 @@ export async function checkCluster(
   return {
     ...logs,
     shards: await checkShards(client, status, logs, timeoutMs),
+    consumers: await checkConsumers(client, status, logs, timeoutMs),
     groups: await checkGroups(client, status, timeoutMs),
     jobs: await checkJobs(client, status, timeoutMs),
   };

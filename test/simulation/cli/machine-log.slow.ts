@@ -1,6 +1,6 @@
 /** What the commands and the console show of the reserved log, during and after the migration. */
 import t from 'tap';
-import { listCursors } from '../../../cli/commands/cursors.js';
+import { listCursors } from '../../../cli/commands/cursors/cursors.js';
 import { checkLogs } from '../../../cli/commands/status/cluster-check.js';
 import { healthFailure } from '../../../cli/commands/status/health-report.js';
 import { problemIn, statusLines } from '../../../cli/commands/status/status-report.js';

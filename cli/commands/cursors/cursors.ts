@@ -1,11 +1,11 @@
-/** `loglog cursors`: lists the named cursors and their lag. */
-import type { Command } from 'commander';
-import { consumersIn, logNamesOf } from '../../client/checks/consumer-lags.js';
-import type { Consumers } from '../../client/checks/consumer-rows.js';
-import type { Client } from '../../index.js';
-import { machineLogName } from '../../proto/machine-log.js';
-import { isConsumerCursor } from '../../proto/protective-cursors.js';
-import type { ClusterOptions, JsonOption } from '../shared/command-options.js';
+/** `loglog cursors`: lists the named cursors and their lag, and repairs consumers. */
+import { Command } from 'commander';
+import { consumersIn, logNamesOf } from '../../../client/checks/consumer-lags.js';
+import type { Consumers } from '../../../client/checks/consumer-rows.js';
+import type { Client } from '../../../index.js';
+import { machineLogName } from '../../../proto/machine-log.js';
+import { isConsumerCursor } from '../../../proto/protective-cursors.js';
+import type { ClusterOptions, JsonOption } from '../../shared/command-options.js';
 import {
   callTimeoutMs,
   commandOnCluster,
@@ -13,15 +13,30 @@ import {
   logOption,
   timeoutOption,
   withClient,
-} from '../shared/command-options.js';
-import { consumerLines, lagCells } from '../shared/consumer-table.js';
-import { formatTable, printResult, warn } from '../shared/output.js';
+} from '../../shared/command-options.js';
+import { consumerLines, lagCells } from '../../shared/consumer-table.js';
+import { formatTable, printResult, warn } from '../../shared/output.js';
+import { removeCommand, setCommand, showCommand, skipCommand } from './repair.js';
 
 /** As in `loglog status`. A named log that is down would otherwise delay the list by the whole timeout of a call. */
 const namedLogTimeoutMs = 3000;
 
 export function cursorsCommand(): Command {
-  return commandOnCluster('cursors', 'list consumer cursors and their lag')
+  return new Command('cursors')
+    .summary('list, inspect and repair consumers')
+    .description(
+      'List the cursors of consumers, and inspect or move one. Without a command, list them.',
+    )
+    .addCommand(listCommand(), { isDefault: true })
+    .addCommand(showCommand())
+    .addCommand(skipCommand())
+    .addCommand(setCommand())
+    .addCommand(removeCommand())
+    .addHelpText('after', examples('loglog cursors', 'loglog cursors show mailer --log orders'));
+}
+
+function listCommand(): Command {
+  return commandOnCluster('list', 'list consumer cursors and their lag')
     .addOption(logOption())
     .description(
       'List the cursors of a log with their offsets and their lag. Without --log, also list the cursors of state machines and the consumers of every named log. Names that begin with machine/ mark snapshots, and their lag is normal. Their offsets are those of the log _machines.',

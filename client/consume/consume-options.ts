@@ -1,0 +1,94 @@
+/** The options of `client.consume`, what its handler receives, and what it returns. */
+import type { CallOptions } from '../../common/call-scope.js';
+import type { OptionTypes } from '../../common/option-types.js';
+import { checkOptions, integerType, optionTypes, shown } from '../../common/option-types.js';
+import { leaseMsMax, leaseMsMin } from '../../proto/cursor-lease.js';
+import type { Entry } from '../../proto/entries.js';
+import { LogLogError } from '../../proto/errors.js';
+import { isConsumerCursor } from '../../proto/protective-cursors.js';
+import { checkName } from '../arguments.js';
+import { checkOneStart, readOptionTypes } from '../read/read-options.js';
+
+/** An entry, as the handler of `client.consume` receives it. */
+export interface LogDelivery extends Entry {
+  /**
+   * Identifies the entry, for use as an idempotency key. It is the same in every attempt and after a restore. Unlike
+   * `offset`, it is never reused for another entry.
+   */
+  readonly id: string;
+  /** The number of this attempt, starting at 1. A replica that takes over counts from 1 again. */
+  readonly attempt: number;
+  /** Aborted when the lease is lost, when an operator moves the cursor, or when `close` times out. */
+  readonly signal: AbortSignal;
+}
+
+/** Options of `client.consume`. */
+export interface LogConsumeOptions {
+  /** Where a new cursor begins: at an offset, at the `'start'` (the default) or at the `'end'`. An existing one ignores it. */
+  readonly from?: number | 'start' | 'end' | undefined;
+  /** Begins a new cursor at this time, as in `client.read`. */
+  readonly since?: Date | number | string | undefined;
+  /** Begins a new cursor this many entries before the end. */
+  readonly last?: number | undefined;
+  /** True by default. If false, `consume` resolves only when the entries that existed at the call are done. */
+  readonly follow?: boolean | undefined;
+  /** The time from a replica's failure until another takes over, in milliseconds; 10 s by default. */
+  readonly leaseMs?: number | undefined;
+  /**
+   * The delay before the first retry, in milliseconds; 1 s by default. It doubles with each retry, up to 64 times this
+   * value.
+   */
+  readonly backoffMs?: number | undefined;
+  /** Receives the errors of the handler, with their delivery, and those of the worker. By default they are logged. */
+  readonly onError?: ((error: unknown, delivery?: LogDelivery) => void) | undefined;
+  /** Aborting it closes the worker. If `consume` has not resolved yet, it rejects with CANCELLED. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** A consumer of a log, as returned by `client.consume`. */
+export interface LogWorker extends AsyncDisposable {
+  /**
+   * Waits for the running handler, saves the position and releases the lease. After `timeoutMs` (30 s by default) or an
+   * abort, it aborts the signal of the handler.
+   */
+  close(options?: CallOptions): Promise<void>;
+}
+
+export type Handler = (delivery: LogDelivery) => unknown;
+
+const dayMs = 24 * 60 * 60 * 1000;
+
+const consumeTypes: OptionTypes<LogConsumeOptions> = {
+  from: readOptionTypes.from,
+  since: readOptionTypes.since,
+  last: readOptionTypes.last,
+  follow: optionTypes.flag,
+  leaseMs: integerType(leaseMsMin, leaseMsMax),
+  backoffMs: integerType(0, dayMs),
+  onError: optionTypes.callback,
+  signal: optionTypes.signal,
+};
+
+export function checkConsumeArguments(
+  name: string,
+  options: LogConsumeOptions,
+  handler: unknown,
+): asserts handler is Handler {
+  checkConsumerName(name);
+  if (typeof handler !== 'function') {
+    const message = `the last argument of consume must be its handler, a function; got ${shown(handler)}`;
+    throw new LogLogError('INVALID_ARGUMENT', message);
+  }
+  checkOptions('consume', options, consumeTypes);
+  checkOneStart('consume', options);
+}
+
+export function checkConsumerName(name: string): void {
+  checkName('cursor', name);
+  // The log stores UTF-8, so it would return another name than the one that was saved.
+  if (!name.isWellFormed())
+    throw new LogLogError('INVALID_ARGUMENT', 'cursor must be well-formed Unicode text');
+  if (isConsumerCursor(name)) return;
+  const message = `cursor ${shown(name)} is reserved for a state machine, whose state could be lost if it were moved; choose another name`;
+  throw new LogLogError('INVALID_ARGUMENT', message);
+}

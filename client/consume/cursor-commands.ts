@@ -1,0 +1,30 @@
+/** The commands that repair a consumer, as errors and findings suggest them. The console's page uses this file too. */
+import { quotedCommand } from '../../common/shell-commands.js';
+
+export interface NamedCursor {
+  readonly name: string;
+  /** Null or undefined for the default log. */
+  readonly log?: string | null | undefined;
+}
+
+export function logFlags({ log }: NamedCursor): string[] {
+  return log === null || log === undefined ? [] : ['--log', log];
+}
+
+export function cursorCommand(
+  verb: 'show' | 'skip' | 'set' | 'remove',
+  cursor: NamedCursor,
+  operands: readonly string[] = [],
+  flags: readonly string[] = [],
+): string {
+  const allFlags = [...flags, ...logFlags(cursor)];
+  return quotedCommand(`cursors ${verb}`, [cursor.name, ...operands], allFlags);
+}
+
+/** Completes a sentence about a cursor that retention has passed. */
+export function missedEntries(cursor: NamedCursor, firstOffset: number): string {
+  return (
+    `has missed entries that were removed, and the log now begins at ${firstOffset}; ` +
+    `to continue without them, run ${cursorCommand('set', cursor, ['start'])}`
+  );
+}

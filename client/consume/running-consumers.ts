@@ -1,0 +1,41 @@
+/** The consumers that are running. A shutdown and the closing of a client let them save their progress. */
+import { sharedAcrossCopies } from '../../proto/copies.js';
+import type { ClusterView, Environment } from '../cluster/cluster-view.js';
+import type { Consumer } from './consumer.js';
+
+/** How long a shutdown waits for the current entries, as it does for running jobs. */
+const shutdownMsMax = 30_000;
+
+export class RunningConsumers {
+  isShuttingDown = false;
+  readonly #consumers = new Set<Consumer>();
+
+  add(consumer: Consumer): void {
+    this.#consumers.add(consumer);
+    void consumer.ended.then(() => this.#consumers.delete(consumer));
+  }
+
+  /** Ends every consumer after its current entry, and waits for its last save. */
+  async shutDown(signal: AbortSignal): Promise<void> {
+    this.isShuttingDown = true;
+    const limits = { timeoutMs: shutdownMsMax, signal };
+    await Promise.all([...this.#consumers].map((consumer) => consumer.stop(limits)));
+  }
+
+  /** Like `shutDown`, for the consumers that `isOwn` selects. Returns undefined if there are none. */
+  stop(timeoutMs: number, isOwn: (log: ClusterView) => boolean): Promise<unknown> | undefined {
+    const own = [...this.#consumers].filter(({ cluster }) => isOwn(cluster));
+    if (own.length === 0) return undefined;
+    return Promise.all(own.map((consumer) => consumer.stop({ timeoutMs })));
+  }
+}
+
+const byInstance = sharedAcrossCopies('consumers', () => new WeakMap<object, RunningConsumers>());
+
+/** All clients of one instance of `open` share the result, including those of named logs. */
+export function consumersOf({ localRelay, transport }: Environment): RunningConsumers {
+  const instance = localRelay ?? transport;
+  const consumers = byInstance.get(instance) ?? new RunningConsumers();
+  byInstance.set(instance, consumers);
+  return consumers;
+}

@@ -1,0 +1,163 @@
+/** `loglog cursors show`, `skip`, `set` and `remove`, and `tail --cursor` beside a consumer or into a reader that leaves. */
+import { spawn } from 'node:child_process';
+import type { Test } from 'tap';
+import t from 'tap';
+import { rewindBytesMax } from '../../cli/commands/cursors/tail-cursor.js';
+import { deferred } from '../../common/call-scope.js';
+import type { Client, LogDelivery } from '../../index.js';
+import { connect } from '../../index.js';
+import { collect } from '../client/helpers.js';
+import { until } from '../support/host-process.js';
+import { ProcessCluster } from '../support/process-cluster.js';
+import { loglogProgram } from '../support/program.js';
+import type { CommandResult } from './shell.js';
+import { resultOf, Shell } from './shell.js';
+
+t.setTimeout(300_000);
+
+const cluster = await ProcessCluster.start(t, 1);
+const addresses = cluster.nodes.map(({ address }) => address);
+const shell = new Shell(addresses);
+const client = await connect(addresses);
+t.teardown(() => client.close());
+
+function script(text: string): Promise<CommandResult> {
+  const define = 'loglog() { "$NODE" "$PROGRAM" "$@"; }; set -o pipefail';
+  const env = {
+    ...process.env,
+    NODE: process.execPath,
+    PROGRAM: loglogProgram,
+    LOGLOG_CLUSTER: addresses.join(),
+  };
+  return resultOf(spawn('bash', ['-c', `${define}; ${text}`], { env }));
+}
+
+/** Runs the last command that the text suggests, as written. */
+async function follow(text: Buffer | string): Promise<void> {
+  const command = /.*'(loglog .*)'/.exec(String(text).trimEnd().split('\n').at(-1) ?? '')?.[1];
+  const { status, stderr } = await script(command ?? 'false');
+  if (status !== 0) throw new Error(`${command} has failed: ${stderr}`);
+}
+
+async function logWith(name: string, entries: readonly string[]): Promise<Client> {
+  await client.logs.create(name);
+  const writer = client.log(name).writer();
+  for (const entry of entries) await writer.write(entry);
+  await writer.close();
+  return client.log(name);
+}
+
+async function consume(t: Test, log: Client, name: string, handle: (text: string) => unknown) {
+  const [seen, errors]: [string[], unknown[]] = [[], []];
+  const handler = async ({ data }: LogDelivery): Promise<void> => {
+    await handle(data.toString());
+    seen.push(data.toString());
+  };
+  const options = { backoffMs: 10, onError: (error: unknown) => void errors.push(error) };
+  const worker = await log.consume(name, options, handler);
+  t.teardown(() => worker.close({ timeoutMs: 0 }));
+  return { seen, errors };
+}
+
+t.test('a stuck consumer is a problem, cannot be tailed, and is repaired as advised', async (t) => {
+  const name = "it's $(mine)";
+  const log = await logWith('orders', ['a', 'bad\u001b[2J', 'c']);
+  const { seen, errors } = await consume(t, log, name, (text) => {
+    if (text.startsWith('bad')) throw new Error(`cannot send ${text}`);
+  });
+  await until('five attempts', async () => {
+    const { failure } = await shell.json('cursors', 'show', name, '--log', 'orders');
+    return failure?.attempts >= 5;
+  });
+  const status = await shell.run(['status']);
+  t.equal(status.status, 3);
+  t.match(
+    String(status.stdout),
+    /of log orders has failed at offset \d+ in attempt \d+: Error: cannot send bad/,
+  );
+
+  const tail = await shell.run(['tail', '--log', 'orders', '--cursor', name]);
+  t.same([tail.status, String(tail.stdout)], [6, '']);
+  t.match(tail.stderr, `is held by process ${process.pid} on `);
+  await follow(tail.stderr);
+
+  const shown = String(await shell.output(['cursors', 'show', name, '--log', 'orders']));
+  t.match(shown, /^next entry +offset \d+, .*: bad.*\nlast error +attempt \d+: Error: cannot/m);
+  t.notMatch(shown + String(status.stdout), '\u001b');
+  await follow(shown);
+  await until('the next entry', () => seen.includes('c'));
+  await t.rejects(follow(shown), { message: /nothing was skipped/ }, 'a second time');
+  t.equal((await shell.run(['status'])).status, 0);
+
+  const moved = await shell.output(['cursors', 'set', name, '1h', '--log', 'orders']);
+  await until('the first entry again', () => seen.length === 3);
+  await follow(moved);
+  const removed = await shell.output(['cursors', 'remove', name, '--log', 'orders']);
+  await until('the stop', () => /was removed/.test(String(errors.at(-1))));
+  t.same([seen, await log.cursors()], [['a', 'c', 'a'], []]);
+  await follow(removed);
+  t.match(await log.cursors(), [{ name, lagBytes: 0 }]);
+});
+
+t.test('skip needs the offset while the consumer reports no error', async (t) => {
+  const log = await logWith('slow', ['hangs', 'b']);
+  const begun = deferred<void>();
+  const { seen } = await consume(t, log, 'c', (text) => {
+    begun.resolve();
+    return text === 'hangs' && deferred().promise;
+  });
+  await begun.promise;
+  const { status, stderr } = await shell.run(['cursors', 'skip', 'c', '--log', 'slow']);
+  t.equal(status, 6);
+  await follow(stderr);
+  await until('the next entry', () => seen.includes('b'));
+});
+
+t.test('mistakes are refused, and change nothing', async (t) => {
+  await client.cursor('kept').save(0);
+  const cases: [string[], RegExp][] = [
+    [['show', 'typo'], /the default log has no cursor 'typo'/],
+    [['remove', 'typo'], /has no cursor/],
+    [['remove', 'machine/streams'], /reserved/],
+    [['skip', 'kept'], /has no unread entry/],
+    [['set', 'kept'], /either a position or --since/],
+    [['set', 'kept', '1700000000'], /beyond the end/],
+    [['set', 'kept', 'soon'], /invalid time/],
+  ];
+  for (const [args, message] of cases) {
+    const { status, stderr } = await shell.run(['cursors', ...args]);
+    t.ok(status !== 0 && message.test(stderr), stderr);
+  }
+  t.match(await client.cursors(), [{ name: 'kept', offset: 0 }]);
+});
+
+t.test('if its reader leaves, tail fails and puts the cursor back', async (t) => {
+  const log = await logWith('piped', Array<string>(2000).fill('x'.repeat(999)));
+  const tail = 'loglog tail --log piped --cursor export';
+  t.equal((await script(`${tail} --limit 5`)).status, 0);
+  const start = await log.cursor('export').position();
+  for (const flag of ['', '--follow']) {
+    // The reader stays long enough for a periodic save.
+    const { status, stderr } = await script(`${tail} ${flag} | (head -n 300; sleep 1) > /dev/null`);
+    t.equal(status, 1);
+    t.match(stderr, `entries from offset ${start} on may be unprocessed`);
+    t.equal(await log.cursor('export').position(), start);
+  }
+  t.equal(String((await script(`${tail} | wc -l`)).stdout).trim(), '1995');
+});
+
+t.test('with --follow, the cursor goes back by at most 16 MiB', async (t) => {
+  const entryBytes = 100_000;
+  const log = await logWith('long', Array<string>(260).fill('x'.repeat(entryBytes)));
+  const { status, stderr } = await script(
+    'loglog tail --log long --cursor export --follow | head -n 200 > /dev/null',
+  );
+  const entries = await collect(log.read());
+  const position = Number(await log.cursor('export').position());
+  const backBytes = Number(entries[199]?.end) - position;
+  t.equal(status, 1);
+  t.ok(backBytes <= rewindBytesMax && backBytes > rewindBytesMax - 2 ** 20, `${backBytes}`);
+  t.ok(entries.some(({ end }) => end === position));
+  await follow(stderr);
+  t.equal(await log.cursor('export').position(), 0);
+});
