@@ -69,8 +69,28 @@ const jobs: Row = async (loglog, checkout) => {
   }, 16);
 };
 
+/** Each pass consumes the whole log with an empty handler. Releases before 0.13.0 do that with a loop. */
+const consumption =
+  (batches: number, entriesPerBatch: number): Row =>
+  async ({ client }) => {
+    const batch = Array<string>(entriesPerBatch).fill(body);
+    // One at a time, because concurrent appends would share a batch.
+    await repeat(batches, 1, async () => void (await client.append(batch)));
+    const pass = async (): Promise<void> => {
+      await client.cursor('bench').save(0);
+      if ('consume' in Object(client))
+        return void (await client.consume('bench', { follow: false }, async () => {}));
+      const options = { cursor: 'bench', follow: false };
+      for await (const _entry of client.read(options));
+    };
+    const passes = calls(pass, 1);
+    return async (seconds) => batches * entriesPerBatch * (await passes(seconds));
+  };
+
 const rows: Readonly<Record<string, Row>> = {
   append: async ({ client }) => calls(() => client.append(body)),
+  'consume-bulk': consumption(500, 1000),
+  'consume-single': consumption(50_000, 1),
   'stream-1': appends(1),
   'stream-16': appends(16),
   'stream-64': appends(64),
