@@ -36,9 +36,26 @@ export function startsWith(bytes: Buffer, prefix: Buffer, from = 0): boolean {
 export const movedKind = 8;
 
 export function movedRecord(machine: string): Buffer {
+  return recordOf(machine, movedKind, '');
+}
+
+/**
+ * The command that tells the streams of a restore or recovery, so that they reuse no offset (streams/state/lineages.ts). `end` is
+ * where the surviving history ends.
+ */
+export function restoredRecord(lineage: number, end: number): Buffer {
+  return recordOf(
+    'streams',
+    0,
+    `${JSON.stringify({ version: 1, op: 'restored', lineage, end })}\n`,
+  );
+}
+
+/** A record that no replica waits for. */
+function recordOf(machine: string, kind: number, payload: string): Buffer {
   const name = Buffer.from(machine);
-  const fields = Buffer.alloc(fieldsBytes).fill(movedKind, 0, 1);
-  return Buffer.concat([magic, Buffer.of(name.length), name, fields]);
+  const fields = Buffer.alloc(fieldsBytes).fill(kind, 0, 1);
+  return Buffer.concat([magic, Buffer.of(name.length), name, fields, Buffer.from(payload)]);
 }
 
 /** Whether an earlier release has written this for a machine. `recordsEnd` is that of the entry's page. */

@@ -143,6 +143,10 @@ function streamDetails(command: StreamCommand, bytes: Buffer): object {
       return { position: command.checkpoint.position, version: command.checkpoint.version };
     case 'bind':
       return { prefix: command.prefix, reducer: command.isBound };
+    case 'feed':
+      return { prefix: command.prefix, exists: command.exists };
+    case 'restored':
+      return { lineage: command.lineage };
     case 'route':
       return { prefix: command.route.prefix, logs: command.route.logs.length };
     case 'pack':

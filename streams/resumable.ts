@@ -196,7 +196,7 @@ function follow(
     for (;;) {
       const { done, value } = await chunks.next().catch(async (error: unknown) => {
         const { code } = asLogLogError(error);
-        if (code === 'OFFSET_TRIMMED' || code === 'STREAM_NOT_FOUND') {
+        if (['OFFSET_TRIMMED', 'HISTORY_CHANGED', 'STREAM_NOT_FOUND'].includes(code)) {
           const message = `${path}: the reply is incomplete, because it was replaced or deleted`;
           throw new LogLogError('STREAM_CLOSED', message, { cause: error });
         }

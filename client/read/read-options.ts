@@ -55,12 +55,14 @@ export interface ReadOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
+export const sinceType = {
+  what: "a valid Date, milliseconds since 1970, an ISO 8601 date or an age such as '10m'",
+  accepts: (value: unknown): boolean => Number.isFinite(timeOf(value, 0)),
+};
+
 const readOptionTypes: OptionTypes<ReadOptions> = {
   from: optionTypes.position,
-  since: {
-    what: "a valid Date, milliseconds since 1970, an ISO 8601 date or an age such as '10m'",
-    accepts: (value) => Number.isFinite(timeOf(value, 0)),
-  },
+  since: sinceType,
   last: optionTypes.limit,
   cursor: optionTypes.text,
   lineage: { ...optionTypes.offset, code: 'INVALID_ARGUMENT' },
@@ -82,12 +84,16 @@ export function checkReadOptions(options: ReadOptions): void {
   }
   checkOptions('read', options, readOptionTypes);
   checkReaderRelease(options);
+  checkOneStart(options);
+  if (options.cursor !== undefined) checkConsumerName(options.cursor);
+}
+
+export function checkOneStart(options: Partial<Record<'from' | 'since' | 'last', unknown>>): void {
   const starts = (['from', 'since', 'last'] as const).filter((name) => options[name] !== undefined);
   if (starts.length > 1) {
     const message = `options ${starts.join(' and ')} of read each set where it begins; pass only one of them`;
     throw new LogLogError('INVALID_ARGUMENT', message);
   }
-  if (options.cursor !== undefined) checkConsumerName(options.cursor);
 }
 
 function checkConsumerName(name: string): void {

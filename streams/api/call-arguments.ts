@@ -84,7 +84,9 @@ export interface StreamPipeOptions extends StreamWriteOptions {
 }
 
 /** Options of `streams.append`. */
-export interface StreamAppendOptions extends StreamWriteOptions {
+export interface StreamAppendOptions extends Omit<StreamWriteOptions, 'expect'> {
+  /** Appends only if the stream ends at this offset. With null, creates the stream, and fails if it exists. */
+  readonly expect?: string | null | undefined;
   /** Deduplicates retries. Sequences count from 0 in each epoch, and a higher epoch fences lower ones. */
   readonly producer?: ProducerRequest | undefined;
   /**
@@ -96,8 +98,10 @@ export interface StreamAppendOptions extends StreamWriteOptions {
 
 /** Options of `streams.read`. */
 export interface StreamReadOptions {
-  /** The offset to start at, or `now` for the tail. By default, reading begins at the start of the stream. */
+  /** The offset to start at, `'start'` or `'end'`. The default is `'start'`, the oldest data in the stream. */
   readonly from?: string | undefined;
+  /** Stops at this offset, also with `follow`. With `last`, the appends are counted back from it. */
+  readonly to?: string | undefined;
   /** Reads only the newest appends, up to this number, from oldest to newest. It cannot be combined with `from`. */
   readonly last?: number | undefined;
   /**
@@ -197,7 +201,8 @@ const isName = (value: unknown): boolean =>
 const offset = {
   what: 'a stream offset, such as a nextOffset',
   code: 'OFFSET_INVALID',
-  accepts: (value: unknown) => typeof value === 'string' && /^(-1|now|\d{16}_\d{16})$/.test(value),
+  accepts: (value: unknown) =>
+    typeof value === 'string' && /^(-1|now|start|end|\d{16}_\d{16})$/.test(value),
 } as const;
 
 const leaseMsMin = 100;
@@ -257,6 +262,11 @@ export const pipeTypes: OptionTypes<StreamPipeOptions> = {
 
 export const appendTypes: OptionTypes<StreamAppendOptions> = {
   ...writeTypes,
+  expect: {
+    ...offset,
+    what: `${offset.what}, or null for a new stream`,
+    accepts: (value) => value === null || offset.accepts(value),
+  },
   sequence: {
     what: `text of at most ${textBytesMax} bytes, such as a number padded with zeros`,
     accepts: (value) =>
@@ -273,6 +283,7 @@ export const appendTypes: OptionTypes<StreamAppendOptions> = {
 
 export const readTypes: OptionTypes<StreamReadOptions> = {
   from: offset,
+  to: offset,
   last: {
     what: `an integer from 0 to ${lastMax}`,
     accepts: (value) => isCount(value) && Number(value) <= lastMax,
@@ -285,7 +296,9 @@ export const readTypes: OptionTypes<StreamReadOptions> = {
 
 export function checkReadOptions(options: StreamReadOptions): void {
   checkOptions('read', options, readTypes);
-  const { from, last, before, follow } = options;
+  const { from, to, last, before, follow } = options;
+  if (to !== undefined && before !== undefined)
+    throw invalid('options to and before of read both say where to stop; pass only one');
   if (last !== undefined && from !== undefined)
     throw invalid('options last and from of read both say where to start; pass only one');
   if (before !== undefined && last === undefined)
@@ -314,8 +327,13 @@ export function checkedPath(path: string): string {
   throw invalid(`the stream path exceeds the limit of ${textBytesMax} bytes`);
 }
 
+/** The protocol's spelling of an offset. */
+export function protocolOffset(value: string): string {
+  return value === 'start' ? '-1' : value === 'end' ? 'now' : value;
+}
+
 export function checkedOffset(value: string): string {
-  if (offset.accepts(value)) return value;
+  if (offset.accepts(value)) return protocolOffset(value);
   throw new LogLogError(offset.code, `expected ${offset.what}, got ${shown(value)}`);
 }
 

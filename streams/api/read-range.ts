@@ -4,6 +4,7 @@ import type { ResolvedOffset, StreamPage } from '../service/read-operations.js';
 import type { StreamService } from '../service/stream-service.js';
 import { pageBytesMax, trimmed } from '../state/stream-page.js';
 import type { StreamReadOptions } from './call-arguments.js';
+import { protocolOffset } from './call-arguments.js';
 
 export type Page = Omit<StreamPage, 'isInsideLineBreak'>;
 
@@ -23,7 +24,17 @@ export async function locateRange(
   path: string,
   options: StreamReadOptions,
 ): Promise<ReadRange | undefined> {
-  const { from = '-1', last, before = 'now', follow = false, perAppend = false, signal } = options;
+  const { last, follow = false, perAppend = false, signal } = options;
+  const from = protocolOffset(options.from ?? 'start');
+  const before = protocolOffset(options.to ?? options.before ?? 'end');
+  if (last === undefined && options.to !== undefined) {
+    const start = await service.perform('locate', { path, offset: from, isRead: true, to: before });
+    const { stream, end = start } = start;
+    if (end.position > start.position) return { start, end };
+    const { position, offset } = start;
+    const whole = { stream, position, offset, bytes: Buffer.alloc(0), isUpToDate: true };
+    return { start, end: start, whole };
+  }
   if (last === undefined) {
     const request = {
       path,
@@ -37,12 +48,13 @@ export async function locateRange(
       bytes && { ...rest, stream, bytes, position: stream.tail, isUpToDate: true };
     return { start, whole };
   }
-  const firstBytesMax = follow || perAppend ? 0 : pageBytesMax;
+  const isEndless = follow && options.to === undefined;
+  const firstBytesMax = isEndless || perAppend ? 0 : pageBytesMax;
   const request = { path, last, before, perAppend, firstBytesMax };
   const range = await findLast(service, request, () => signal?.aborted === true);
   if (range === undefined) return undefined;
   const start = startOfRange(range);
-  if (follow) return { start };
+  if (isEndless) return { start };
   const { stream, position, offset, bytes } = range;
   const end = { position, offset };
   if (bytes.length < position - range.from) return { start, end };

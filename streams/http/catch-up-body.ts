@@ -14,7 +14,7 @@ import type {
 import type { StreamService } from '../service/stream-service.js';
 import { pageBytesMax } from '../state/stream-page.js';
 import type { StreamRecord } from '../state/stream-record.js';
-import { isJson } from '../state/stream-record.js';
+import { isJson, offsetIdAt } from '../state/stream-record.js';
 import type { HttpMemory } from './http-memory.js';
 import type { StreamedBody } from './responses.js';
 
@@ -92,7 +92,7 @@ export async function* piecesOf(
       await service.nextTurn();
       const request = {
         path,
-        id: stream.id,
+        id: offsetIdAt(stream, to),
         tail: to,
         from: at,
         to: Math.min(at + pieceBytes, end),

@@ -27,6 +27,8 @@ export function freesSpace(command: AnyCommand, bytes: Buffer, store: KeyValues)
     // Workers trim what they have finished. A dead letter is a payload.
     case 'work':
       return true;
+    case 'feed':
+      return !command.exists;
     case 'consumer':
       return (
         command.position === undefined ||

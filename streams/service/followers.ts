@@ -2,6 +2,7 @@
 import type { Deferred } from '../../common/call-scope.js';
 import { deferred } from '../../common/call-scope.js';
 import type { Clock } from '../../common/clock.js';
+import { offsetIdAt } from '../state/stream-record.js';
 import type { Perform } from './operations.js';
 import type { PageRequest, ResolvedOffset, StreamPage } from './read-operations.js';
 import { TtlRenewals } from './ttl-renewals.js';
@@ -46,33 +47,43 @@ export class Followers {
     );
   }
 
-  /** When the streams are closed, `next` rejects and `onShutdown` is called. */
-  open(path: string, start: ResolvedOffset, bytesMax: number, onShutdown?: () => void): Follower {
+  /** Counts a reader until the result is called. `onShutdown` is called when the streams are closed. */
+  hold(onShutdown: () => void): () => void {
     if (this.#isClosed) throw shuttingDown();
     if (Atomics.add(this.#readers, 0, 1) >= watchersMax) {
       Atomics.sub(this.#readers, 0, 1);
       throw tooManyReaders();
     }
+    this.#shutdowns.add(onShutdown);
+    return () => {
+      if (this.#shutdowns.delete(onShutdown)) Atomics.sub(this.#readers, 0, 1);
+    };
+  }
+
+  /** When the streams are closed, `next` rejects and `onShutdown` is called. */
+  open(path: string, start: ResolvedOffset, bytesMax: number, onShutdown?: () => void): Follower {
+    let isHeld = true;
+    const unhold = this.hold(() => {
+      stop();
+      onShutdown?.();
+    });
     const release = this.renewals.hold(path, start.stream);
     const [previous = ''] = start.offset.split('_');
     let { stream, position, isAtStart } = start;
     let leave: (() => void) | undefined;
     const stop = (): void => {
       leave?.();
-      if (!this.#shutdowns.delete(shutdown)) return;
-      Atomics.sub(this.#readers, 0, 1);
+      if (!isHeld) return;
+      isHeld = false;
+      unhold();
       release();
     };
-    const shutdown = (): void => {
-      stop();
-      onShutdown?.();
-    };
-    this.#shutdowns.add(shutdown);
     const next: Follower['next'] = async (mode, options = {}) => {
       const { perAppend = false, firstBytesMax } = options;
       let page: StreamPage | undefined;
-      if (this.#shutdowns.has(shutdown)) {
-        const { id, tail, isClosed } = stream;
+      if (isHeld) {
+        const { tail, isClosed } = stream;
+        const id = offsetIdAt(stream, tail);
         // A linearizable read cannot use an operation that began before it.
         const kind = mode === 'last' ? (this.#lastUnshared += 1) : mode;
         const key = `${kind} ${id} ${tail} ${isClosed} ${position} ${previous} ${bytesMax} ${firstBytesMax} ${perAppend} ${isAtStart} ${path}`;

@@ -1,5 +1,6 @@
 /** Operations that read the consumer groups of one log. */
 import type { GroupLag } from '../../common/group-lag.js';
+import type { KeyValues } from '../../machine/store/key-values.js';
 import type { StreamData } from '../state/chunks.js';
 import { letterData } from '../state/dead-letters.js';
 import { ColdData } from '../state/extents.js';
@@ -13,7 +14,8 @@ import { streamOf } from '../state/progress.js';
 import { routesIn } from '../state/routes.js';
 import type { Route } from '../state/stream-command.js';
 import { pageBytesMax, readPage } from '../state/stream-page.js';
-import { padded } from '../state/stream-record.js';
+import type { OffsetIds } from '../state/stream-record.js';
+import { padded, streamAt } from '../state/stream-record.js';
 import type { Gateway } from './gateway.js';
 import { shuttingDown } from './watchers.js';
 
@@ -142,9 +144,8 @@ function firstDueMs({ store }: Gateway, { name, token }: GroupIdentity): number 
 }
 
 /** The appends of a lease. There are none if it has ended, or if they were trimmed. */
-export interface LeasedAppends {
+export interface LeasedAppends extends OffsetIds {
   readonly path: string;
-  readonly id: number;
   readonly contentType: string;
   /** Set if the stream has a TTL or an expiry time. */
   readonly expires?: true;
@@ -202,7 +203,8 @@ function appendsAt(
   const { path, id, position, singleUntil = 0, letter } = item;
   if (letter !== undefined) {
     const bytes = letterData(store, group, item);
-    return [{ path, id, contentType: letter.contentType, lengths: [bytes.length] }, bytes];
+    const { contentType } = letter;
+    return [{ path, ...offsetIdsOf(store, item), contentType, lengths: [bytes.length] }, bytes];
   }
   if (item.removedTail !== undefined) return [noAppends, Buffer.alloc(0)];
   const stream = streamOf(store, item);
@@ -210,10 +212,17 @@ function appendsAt(
   const countMax = position < singleUntil ? 1 : leaseAppendsMax;
   const { bytes, lengths } = readPage(data, stream, position, leaseBytesMax, countMax);
   const expires = (stream.ttlSeconds ?? stream.expiresMs) !== undefined;
+  const { contentType, restores } = stream;
   return [
-    { path, id, contentType: stream.contentType, lengths, ...(expires && { expires }) },
+    { path, id, ...(restores && { restores }), contentType, lengths, ...(expires && { expires }) },
     bytes,
   ];
+}
+
+/** A dead letter may have outlived its stream. */
+function offsetIdsOf(store: KeyValues, { path, id }: WorkItem): OffsetIds {
+  const stream = streamAt(store, path);
+  return stream?.id === id && stream.restores ? { id, restores: stream.restores } : { id };
 }
 
 export interface LogLag extends GroupLag {
@@ -268,8 +277,8 @@ export async function groupLag(gateway: Gateway, request: GroupIdentity): Promis
 }
 
 export interface FailurePage {
-  /** The parked work items. Other releases read the field by this name. */
-  readonly cursors: readonly WorkItem[];
+  /** The parked work items. */
+  readonly cursors: readonly (WorkItem & OffsetIds)[];
   /** The data of the dead letters among them, in order. */
   readonly bytes: Buffer;
 }
@@ -283,7 +292,7 @@ export async function groupFailures(
   const { store } = gateway;
   const group = existingGroup(store, request);
   const prefix = `${queuePrefix(group, 'parked')}${padded(0)}/`;
-  const cursors: WorkItem[] = [];
+  const cursors: (WorkItem & OffsetIds)[] = [];
   const pieces: Buffer[] = [];
   let bytes = 0;
   for (const [key] of store.entries({
@@ -293,7 +302,7 @@ export async function groupFailures(
   })) {
     const item = itemAt(store, group, key.slice(prefix.length));
     if (item === undefined || bytes >= pageBytesMax) break;
-    cursors.push(item);
+    cursors.push({ ...item, ...offsetIdsOf(store, item) });
     if (item.letter === undefined) continue;
     pieces.push(letterData(store, group, item));
     bytes += item.letter.end - item.position;

@@ -6,7 +6,9 @@ import { Rejected } from '../state/rejected.js';
 import type { BackwardScan } from '../state/stream-page.js';
 import {
   endPositionOf,
+  isLost,
   issuedOffset,
+  lostOffset,
   pageBytesMax,
   positionOf,
   readBytes,
@@ -20,6 +22,7 @@ import {
   deadlineMs,
   hasLimits,
   isOffsetOf,
+  offsetIdAt,
   offsetToken,
   streamAt,
 } from '../state/stream-record.js';
@@ -61,7 +64,7 @@ export interface AtOffset extends AtPath {
   readonly offset: string;
 }
 
-/** Continues a read that has seen the stream `id` with this tail. */
+/** Continues a read that has seen the stream up to `tail`, whose offset has this `id`. */
 export interface Continued extends AtPath {
   readonly id: number;
   readonly tail: number;
@@ -73,17 +76,20 @@ export interface LocateRequest extends AtOffset {
   readonly isRead: boolean;
   /** Asks for `rest`, which saves a short read its second round trip. */
   readonly withRest?: Pick<PageRequest, 'perAppend'>;
+  /** An offset, `-1` or `now`. Asks for `end`. */
+  readonly to?: string;
 }
 
 export interface Located extends ResolvedOffset {
   /** Set if `bytes` is everything from the position to the tail. */
   readonly rest?: Pick<StreamPage, 'offset' | 'appends'>;
   readonly bytes?: Buffer;
+  readonly end?: Pick<ResolvedOffset, 'position' | 'offset'>;
 }
 
 export async function locate(
   gateway: Gateway,
-  { path, offset, isRead, withRest }: LocateRequest,
+  { path, offset, isRead, withRest, to }: LocateRequest,
 ): Promise<Located> {
   await gateway.current(path, isRead);
   return gateway.read(path, (data, stream) => {
@@ -95,6 +101,10 @@ export async function locate(
       offset: issuedOffset(data, stream, position, offset),
       isAtStart,
     };
+    if (to !== undefined) {
+      const end = endPositionOf(data, stream, to);
+      return { ...start, end: { position: end, offset: issuedOffset(data, stream, end, to) } };
+    }
     if (withRest === undefined || stream.tail - position > pageBytesMax) return start;
     const [previous = ''] = start.offset.split('_');
     const request = { from: position, previous, bytesMax: pageBytesMax, mode: 'now' } as const;
@@ -139,7 +149,7 @@ export async function locateLast(
     const next = scanBackward(data, stream, scan, to - bytesMax);
     return next.left === 0
       ? lastRange(data, stream, next.position, to, request)
-      : { unfinished: { ...next, id: stream.id, tail: stream.tail, to } };
+      : { unfinished: { ...next, id: offsetIdAt(stream, stream.tail), tail: stream.tail, to } };
   };
   if (resumed !== undefined) {
     const { id, tail, to } = resumed;
@@ -338,15 +348,19 @@ async function continueRead<Result>(
   { path, id, tail, from, isAtStart }: Continued & Pick<ResolvedOffset, 'isAtStart'>,
   attempt: (data: StreamData, stream: StreamRecord) => Result,
 ): Promise<Result> {
-  const known = streamAt(gateway.store, path);
+  const continues = (stream: StreamRecord | undefined): boolean =>
+    stream !== undefined && stream.tail >= tail && offsetIdAt(stream, tail) === id;
   // This replica may be behind the one that the read started on.
-  if (known?.id !== id || known.tail < tail) await gateway.barrier();
+  if (!continues(streamAt(gateway.store, path))) await gateway.barrier();
   while (gateway.readPause !== undefined) await gateway.readPause;
   return gateway.read(path, (data, stream) => {
-    if (stream.id === id && (stream.start <= from || isAtStart === true) && stream.tail >= tail)
-      return attempt(data, stream);
-    if (stream.id === id && stream.start > from && hasLimits(stream))
-      throw trimmed(stream, offsetToken(stream, from));
+    if (continues(stream)) {
+      if (stream.start <= from || isAtStart === true) return attempt(data, stream);
+      if (hasLimits(stream)) throw trimmed(stream, offsetToken(stream, from));
+    } else {
+      const seen = offsetToken({ id }, tail);
+      if (isLost(data, stream, id, isOffsetOf(stream, seen))) throw lostOffset(seen);
+    }
     throw new Rejected(
       'OFFSET_TRIMMED',
       'the stream was deleted or trimmed during the read; read again from -1',
@@ -355,21 +369,7 @@ async function continueRead<Result>(
 }
 
 function startOf(data: StreamData, stream: StreamRecord, offset: string): number {
-  if (offset === 'now') return stream.tail;
-  // `apply` also uses positionOf, so its messages cannot change.
-  if (
-    /^\d{16}_\d{16}$/.test(offset) &&
-    isOffsetOf(stream, offset) &&
-    offset > offsetToken(stream, stream.tail)
-  ) {
-    const remedy =
-      'if the cluster was restored or recovered, read again from -1, because a retry can skip messages';
-    throw new Rejected(
-      'INVALID_ARGUMENT',
-      `offset ${offset} is beyond the end of the stream; ${remedy}`,
-    );
-  }
-  return positionOf(data, stream, offset);
+  return offset === 'now' ? stream.tail : positionOf(data, stream, offset);
 }
 
 function rangeEnd(data: StreamData, stream: StreamRecord, limit: number): number {

@@ -8,7 +8,7 @@ import { ValueCache } from '../../machine/store/value-cache.js';
 import { LogLogError } from '../../proto/errors.js';
 import { asArray } from '../state/json-messages.js';
 import { hasCode, Rejected } from '../state/rejected.js';
-import { hasLimits, isJson, padded } from '../state/stream-record.js';
+import { hasLimits, isJson, offsetIdAt, padded } from '../state/stream-record.js';
 import type { ReducerInput } from './lookup-operations.js';
 import type { Perform } from './operations.js';
 import type { Reducer, SavedState } from './reducer.js';
@@ -144,7 +144,7 @@ export class Reductions {
       try {
         return await use(input);
       } catch (error) {
-        if (!hasCode(error, 'OFFSET_TRIMMED')) throw error;
+        if (!hasCode(error, 'OFFSET_TRIMMED') && !hasCode(error, 'HISTORY_CHANGED')) throw error;
       }
     }
     throw new Rejected(
@@ -162,7 +162,8 @@ export class Reductions {
     const start = isUsable ? cached : startOf(reduction);
     if (start.position === to) return start;
     let state = loadState(start);
-    const request = { path, id: stream.id, tail: to, previous: '', bytesMax: turnBytesMax };
+    const id = offsetIdAt(stream, to);
+    const request = { path, id, tail: to, previous: '', bytesMax: turnBytesMax };
     for (let from = start.position; from < to;) {
       if (from > start.position) await new Promise<void>((resolve) => this.#clock.soon(resolve));
       const { bytes, position } = await this.#perform('page', { ...request, from, mode: 'now' });

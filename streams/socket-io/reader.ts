@@ -18,6 +18,7 @@ const limits = { maxBytes: 64 * 2 ** 20, maxAgeSeconds: 3600 };
 const lostCodes: ReadonlySet<ErrorCode> = new Set([
   'OFFSET_TRIMMED',
   'OFFSET_INVALID',
+  'HISTORY_CHANGED',
   'STREAM_NOT_FOUND',
 ]);
 

@@ -4,6 +4,9 @@ import type { BuiltInCommand, Command } from '../../machine/machine-options.js';
 import { appendsIn } from './append-batch.js';
 import { applyBinding, applyCheckpoint } from './checkpoints.js';
 import { applyConsumer } from './consumers.js';
+import { compactFeed } from './feed-compaction.js';
+import { FeedWriter } from './feed-index.js';
+import { applyFeed, feedsIn } from './feeds.js';
 import type { GroupCommand } from './group-commands.js';
 import { applyGroupChange } from './group-commands.js';
 import { groupChange, tokenAt } from './groups.js';
@@ -11,6 +14,13 @@ import type { LeaseChange } from './lease-changes.js';
 import { workLeases, writerLeases } from './lease-changes.js';
 import type { WorkCommand, WorkResult } from './leases.js';
 import { applyWork } from './leases.js';
+import {
+  activeLineagesIn,
+  applyRestored,
+  beginFirstLineage,
+  idAt,
+  restoredId,
+} from './lineages.js';
 import { noteTerm } from './outages.js';
 import {
   applyPack,
@@ -22,7 +32,7 @@ import {
 } from './packing.js';
 import type { Reply } from './rejected.js';
 import { isAccepted, Rejected } from './rejected.js';
-import { applyRoute } from './routes.js';
+import { applyRoute, routesIn } from './routes.js';
 import type { RecordedResult } from './sessions.js';
 import { Sessions } from './sessions.js';
 import type { Step } from './stream-changes.js';
@@ -31,6 +41,7 @@ import type { AnyCommand, BatchCommand, ExtendedCommand } from './stream-command
 import {
   decodeCommand,
   extendedVersion,
+  feedsVersion,
   groupsVersion,
   limitsVersion,
   sessionsVersion,
@@ -41,7 +52,7 @@ export interface Applied {
   readonly reply: Reply;
   /** For a batch, the reply to each append. Absent if `reply` rejects them all. */
   readonly replies?: readonly Reply[];
-  /** Paths of the streams that have changed, and a `groupChange` for each group that may have new work. */
+  /** Paths of the streams that have changed, a `groupChange` for each group that may have new work, and a `feedChange` for each feed. */
   readonly changed: readonly string[];
   /** An upper bound on the stream bytes that the command added to the store; negative if it removed some. */
   readonly addedBytes: number;
@@ -110,21 +121,19 @@ function applyDecoded(
   if (version >= limitsVersion && term !== undefined)
     noteTerm(store, term, timeMs, hasLease(command));
   const isSweep = command.op === 'touch' && command.path === sweepCommand.path;
+  if (version >= feedsVersion && command.op === 'create') beginFirstLineage(store, offset, timeMs);
   const withSweep = (work: (step: Step) => Applied): Applied => {
-    const step: Step = {
-      store,
-      isLimitsVersion: version >= limitsVersion,
-      timeMs,
-      id: offset + 1,
-      bytes,
-      changed: [],
-    };
+    const step = stepAt(store, version, offset, timeMs, bytes);
     sweepBefore(step, isSweep);
     const applied = work(step);
-    if (sweepAfter(step, applied.addedBytes)) noteRemoved(store, offset);
     const isWriter = command.op === 'touch' ? !isSweep : command.op !== 'work' && hasLease(command);
+    step.feeds?.save(step.id, timeMs, step.changed);
+    if (sweepAfter(step, applied.addedBytes)) noteRemoved(store, offset);
+    if (step.feeds !== undefined) compactFeed(store, isSweep);
     return isWriter ? { ...applied, leases: writerLeases(store, step.changed) } : applied;
   };
+  if (version < feedsVersion && (command.op === 'feed' || 'asAppend' in command))
+    return notUpgraded;
   switch (command.op) {
     case 'pack': {
       // Removals before version 4, or before tiering, were not recorded.
@@ -141,7 +150,20 @@ function applyDecoded(
     case 'route':
     case 'tier':
       if (version < extendedVersion) return notUpgraded;
-      return { reply: applyExtended(store, command, version), changed: [], addedBytes: 0 };
+      return {
+        reply: replyOf(() => applyExtended(store, command, version)),
+        changed: [],
+        addedBytes: 0,
+      };
+    case 'restored':
+      applyRestored(store, command);
+      return { reply: done, changed: [], addedBytes: 0 };
+    case 'feed':
+      return withSweep((step) => ({
+        reply: replyOf(() => applyFeed(step, command, routesIn(store))),
+        changed: step.changed,
+        addedBytes: 0,
+      }));
     case 'revoke': {
       const results = sessions?.revoke(command.revoked);
       return results === undefined
@@ -175,19 +197,29 @@ function hasLease(command: AnyCommand): boolean {
   return 'leaseMs' in command;
 }
 
-function applyExtended(store: KeyValues, command: ExtendedCommand, version: number): Reply {
+function stepAt(
+  store: KeyValues,
+  version: number,
+  offset: number,
+  timeMs: number,
+  bytes: Buffer,
+): Step {
+  const [lineages, feeds] = [activeLineagesIn(store), feedsIn(store)];
+  return {
+    store,
+    isLimitsVersion: version >= limitsVersion,
+    timeMs,
+    id: idAt(lineages, offset),
+    bytes,
+    changed: [],
+    restoredId: restoredId(lineages),
+    feeds: feeds.length === 0 ? undefined : new FeedWriter(store, feeds),
+  };
+}
+
+function replyOf(change: () => void): Reply {
   try {
-    if ('id' in command && existingStream(store, command.path).id !== command.id) {
-      throw new Rejected(
-        'OFFSET_TRIMMED',
-        'the offset belongs to a deleted stream; read again from -1',
-      );
-    }
-    if (command.op === 'consumer') applyConsumer(store, command);
-    else if (command.op === 'checkpoint') applyCheckpoint(store, command.id, command.checkpoint);
-    else if (command.op === 'bind') applyBinding(store, command, version);
-    else if (command.op === 'route') applyRoute(store, command.route);
-    else if (!isTiered(store)) store.set(tieringKey, true);
+    change();
     return done;
   } catch (error) {
     if (error instanceof Rejected) return error.reply;
@@ -195,21 +227,29 @@ function applyExtended(store: KeyValues, command: ExtendedCommand, version: numb
   }
 }
 
-function applyBatch(
-  { store, isLimitsVersion, timeMs, id, bytes: payload, changed }: Step,
-  batch: BatchCommand,
-  sessions: Sessions | undefined,
-): Applied {
+function applyExtended(store: KeyValues, command: ExtendedCommand, version: number): void {
+  if ('id' in command && existingStream(store, command.path).id !== command.id) {
+    throw new Rejected(
+      'OFFSET_TRIMMED',
+      'the offset belongs to a deleted stream; read again from -1',
+    );
+  }
+  if (command.op === 'consumer') applyConsumer(store, command);
+  else if (command.op === 'checkpoint') applyCheckpoint(store, command.id, command.checkpoint);
+  else if (command.op === 'bind') applyBinding(store, command, version);
+  else if (command.op === 'route') applyRoute(store, command.route);
+  else if (!isTiered(store)) store.set(tieringKey, true);
+}
+
+function applyBatch(step: Step, batch: BatchCommand, sessions: Sessions | undefined): Applied {
   let addedBytes = 0;
-  const replies = appendsIn(batch, payload).map(({ command, bytes }) => {
-    const reply =
-      sessions?.refusalOf(command) ??
-      replyTo({ store, isLimitsVersion, timeMs, id, bytes, changed }, command);
+  const replies = appendsIn(batch, step.bytes).map(({ command, bytes }) => {
+    const reply = sessions?.refusalOf(command) ?? replyTo({ ...step, bytes }, command);
     sessions?.record(command, reply);
     if (isAccepted(reply)) addedBytes += bytes.length;
     return reply;
   });
-  return { reply: done, replies, changed, addedBytes };
+  return { reply: done, replies, changed: step.changed, addedBytes };
 }
 
 function applyToGroup(step: Step, command: GroupCommand | WorkCommand, token: string): Applied {

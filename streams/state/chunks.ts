@@ -58,6 +58,10 @@ export const chunkPrefix = (id: number) => `${dataPrefix(id)}@`;
 export const chunkKey = (id: number, position: number): string =>
   `${chunkPrefix(id)}${padded(position)}`;
 
+export function isChunkKey(key: string): boolean {
+  return key[dataPrefix(0).length] === '@';
+}
+
 /** Adds one append at `tail`, the end of the stream. */
 export function appendBytes(store: KeyValues, id: number, tail: number, bytes: Buffer): void {
   const end = tail + bytes.length;
@@ -215,6 +219,11 @@ function newChunk(bytes: Buffer, endsAppend: boolean): Buffer {
 /** The number of stream bytes in an encoded chunk or extent. */
 export function streamBytesIn(value: Buffer): number {
   return extentIn(value)?.streamBytes ?? value.length - 4 * (1 + value.readUInt32LE(0));
+}
+
+/** The number of appends that end in an encoded chunk or extent. */
+export function appendsInChunk(value: Buffer): number {
+  return ((extentIn(value)?.length ?? value.length) - streamBytesIn(value)) / 4 - 1;
 }
 
 /** One encoded chunk with the content of consecutive ones. */

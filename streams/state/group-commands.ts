@@ -12,6 +12,7 @@ import {
   groupsIn,
   groupsMax,
   isSchedule,
+  spellingStarts,
   writeGroup,
 } from './groups.js';
 import { firstOwed } from './missed-data.js';
@@ -151,10 +152,4 @@ export function scan(step: GroupStep, group: Group): void {
     }
   }
   writeGroup(store, group.name, { ...group, scanFrom: undefined });
-}
-
-/** Returns disjoint key prefixes in order. Every spelling of the prefix starts with its plain characters, or with an escape among them. */
-function spellingStarts(prefix: string): string[] {
-  const [plain = ''] = /^[\w./-]*/.exec(prefix) ?? [];
-  return [...Array.from(plain, (_, length) => `${plain.slice(0, length)}%`), plain].sort();
 }

@@ -86,12 +86,18 @@ export function writeGroup(store: KeyValues, name: string, group: Group | undefi
   else store.set(groupsKey, groups);
 }
 
-export function covers({ prefix }: GroupSettings, path: string): boolean {
+export function covers({ prefix }: Pick<GroupSettings, 'prefix'>, path: string): boolean {
   const name = isPlainName(path) ? path : canonicalName(path);
   return (
     name.startsWith(prefix) &&
     (prefix.startsWith(schedulesPrefix) || !name.startsWith(schedulesPrefix))
   );
+}
+
+/** Returns disjoint key prefixes in order. Every spelling of the prefix starts with its plain characters, or with an escape among them. */
+export function spellingStarts(prefix: string): string[] {
+  const [plain = ''] = /^[\w./-]*/.exec(prefix) ?? [];
+  return [...Array.from(plain, (_, length) => `${plain.slice(0, length)}%`), plain].sort();
 }
 
 /** Whether a group would trim the input of a reducer for the prefix. It does not save the reducer's state first. */

@@ -32,6 +32,7 @@ export type Rejection =
   | 'STREAM_CONFLICT'
   | 'STREAM_CLOSED'
   | 'OFFSET_TRIMMED'
+  | 'HISTORY_CHANGED'
   | 'CONDITION_FAILED'
   | 'ENTRY_TOO_LARGE'
   | 'UNSUPPORTED_ENCODING'
@@ -48,7 +49,7 @@ export interface Reply<Stream = StreamRecord> {
   readonly message?: string;
   /** The stream after the request. */
   readonly stream?: Stream | undefined;
-  /** For a fork, the offset at its tail, which may be one of its source. */
+  /** For a fork or a restored stream, the offset at its tail, which may have another id than the stream. */
   readonly forkOffset?: string | undefined;
   readonly producer?: ProducerReply | undefined;
   /** The command had no effect, and must be submitted again with a resolved position. */

@@ -5,6 +5,7 @@
 import { createHash } from 'node:crypto';
 import { canonicalName } from '../../common/stream-names.js';
 import type { KeyValues } from '../../machine/store/key-values.js';
+import { checkNoFeed, overlap } from './feeds.js';
 import { Rejected } from './rejected.js';
 import type { Route } from './stream-command.js';
 import { streamKey } from './stream-record.js';
@@ -51,7 +52,7 @@ export function checkUnrouted(store: KeyValues, path: string): void {
     throw new Rejected('MISDIRECTED', 'the stream belongs to a shard');
 }
 
-/** False if the route exists. Throws STREAM_CONFLICT if it conflicts with a stream or another route. */
+/** False if the route exists. Throws STREAM_CONFLICT if it conflicts with a stream, a feed or another route. */
 export function isNewRoute(store: KeyValues, { prefix, logs }: Route): boolean {
   const other = routesIn(store).find((route) => overlap(route.prefix, prefix));
   if (other?.prefix === prefix && other.logs.join() === logs.join()) return false;
@@ -61,6 +62,7 @@ export function isNewRoute(store: KeyValues, { prefix, logs }: Route): boolean {
       `prefix '${other.prefix}' is already sharded over ${other.logs.length} logs, which cannot be changed`,
     );
   }
+  checkNoFeed(store, prefix);
   const path = firstStreamUnder(store, prefix);
   if (path === undefined) return true;
   throw new Rejected(
@@ -83,8 +85,4 @@ function firstStreamUnder(store: KeyValues, prefix: string): string | undefined 
     }
   }
   return undefined;
-}
-
-function overlap(one: string, other: string): boolean {
-  return one.startsWith(other) || other.startsWith(one);
 }

@@ -11,7 +11,7 @@ import type { Reply, Written } from './rejected.js';
 import { briefOf, isAccepted } from './rejected.js';
 import { duePrefix } from './removal.js';
 import type { Ticket, Ticketed } from './stream-command.js';
-import { issuedOffset } from './stream-page.js';
+import { irregularTailOffset } from './stream-page.js';
 import { padded } from './stream-record.js';
 
 /**
@@ -62,8 +62,7 @@ export class Sessions {
   /** A rejected write had no effect, so it needs no record. */
   record({ ticket, slot = 0 }: Ticketed, reply: Reply, work?: WorkResult): void {
     if (ticket === undefined || !isAccepted(reply)) return;
-    const { stream } = reply;
-    const forkOffset = stream?.source && issuedOffset(this.#store, stream, stream.tail);
+    const forkOffset = irregularTailOffset(this.#store, reply.stream);
     const brief = briefOf(forkOffset === undefined ? reply : { ...reply, forkOffset });
     this.#open(ticket).results.push(work === undefined ? [slot, brief] : [slot, brief, work]);
   }

@@ -8,6 +8,7 @@ import { inheritCheckpoint } from './checkpoints.js';
 import { appendBytes } from './chunks.js';
 import { positionFor } from './command-positions.js';
 import { ColdData } from './extents.js';
+import type { FeedWriter } from './feed-index.js';
 import { noteAppend } from './work-items.js';
 import { messagesIn } from './json-messages.js';
 import { extendedEndMs, outagesMs } from './outages.js';
@@ -38,6 +39,7 @@ import {
   activeStreamAt,
   isJson,
   mediaType,
+  offsetIdAt,
   offsetToken,
   streamAt,
   streamKey,
@@ -58,6 +60,10 @@ export interface Step extends Removal {
   readonly bytes: Buffer;
   /** Receives what `Applied.changed` reports. */
   readonly changed: string[];
+  /** See lineages.ts. */
+  readonly restoredId: number;
+  /** Undefined if there is no feed. */
+  readonly feeds: FeedWriter | undefined;
 }
 
 const unresolved: Reply = {
@@ -158,10 +164,15 @@ function create(step: Step, command: CreateCommand): Reply {
     contentType: wanted,
     isClosed,
     leaseMs,
+    asAppend,
     ...wish
   } = command;
   if (isLimitsVersion) checkLimits(command);
   const found = streamAt(store, path);
+  if (found?.isGone === false && asAppend !== undefined) {
+    const message = 'the stream already exists; read it, and pass its nextOffset as expect';
+    throw new Rejected('CONDITION_FAILED', message, { stream: found });
+  }
   if (found !== undefined) return createAgain(found, command, isLimitsVersion);
   const source = wish.source === undefined ? undefined : sourceOf(store, command, wish.source);
   const contentType = wanted ?? source?.stream.contentType ?? contentTypeDefault;
@@ -173,7 +184,7 @@ function create(step: Step, command: CreateCommand): Reply {
   const { ttlSeconds, expiresMs } = hasLifetime ? wish : (source?.stream ?? {});
   const limits = isLimitsVersion ? initialLimits(store, command, contentType, source) : {};
   checkFits(limits, bytes);
-  if (bytes.length > 0) addData(step, path, id, cut, bytes);
+  if (bytes.length > 0) addData(step, path, id, cut, bytes, true);
   if (source !== undefined) {
     write(store, source.path, { ...source.stream, forks: source.stream.forks + 1 });
     inheritCheckpoint(store, source.stream.id, id, cut);
@@ -197,6 +208,7 @@ function create(step: Step, command: CreateCommand): Reply {
     producers: 0,
     ...(leaseMs !== undefined && leaseUntil(store, timeMs + leaseMs)),
     ...limits,
+    ...(asAppend?.sequence !== undefined && { sequence: asAppend.sequence }),
   };
   if (!isLimitsVersion) scheduleExpiry(store, path, record);
   const stream = isLimitsVersion
@@ -270,9 +282,18 @@ function sourceOf(store: KeyValues, command: CreateCommand, path: string): Sourc
   return { path, stream, cut: positionFor(store, stream, command) };
 }
 
-function addData(step: Step, path: string, id: number, tail: number, bytes: Buffer): void {
+/** `isFirst` is true if the stream has no earlier append of its own. */
+function addData(
+  step: Step,
+  path: string,
+  id: number,
+  tail: number,
+  bytes: Buffer,
+  isFirst: boolean,
+): void {
   appendBytes(step.store, id, tail, bytes);
   noteAppend(step, path, id, tail);
+  step.feeds?.add(path, id, tail, bytes.length, isFirst);
 }
 
 function append(step: Step, command: AppendCommand, stream: StreamRecord): Reply {
@@ -305,9 +326,15 @@ function append(step: Step, command: AppendCommand, stream: StreamRecord): Reply
   }
   checkFits(stream, bytes);
   const start = positionFor(store, stream, command);
-  if (bytes.length > 0) addData(step, path, stream.id, stream.tail, bytes);
   const isTrimmed = start > stream.start;
   const next: Mutable<StreamRecord> = { ...stream };
+  if (bytes.length > 0) {
+    const { id, tail, source } = stream;
+    addData(step, path, id, tail, bytes, tail === (source?.cut ?? 0));
+    // The lost history may have had other data at the following positions.
+    if (offsetIdAt(stream, Infinity) < step.restoredId)
+      next.restores = [...(stream.restores ?? []), [tail, step.id]];
+  }
   if (producer !== undefined) next.producers = recordRequest(store, stream, producer, timeMs);
   next.start = start;
   next.usedMs = timeMs;

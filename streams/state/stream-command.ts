@@ -29,6 +29,21 @@ export interface RevokeCommand {
   readonly revoked: Ticket;
 }
 
+/** A restore or recovery appends it, at whichever version the machine has (lineages.ts). */
+export interface RestoredCommand {
+  readonly op: 'restored';
+  readonly lineage: number;
+  /** The log offset at which the surviving history ends. */
+  readonly end: number;
+}
+
+/** Machine version 6: adds or removes the feed of a prefix. */
+export interface FeedCommand {
+  readonly op: 'feed';
+  readonly prefix: string;
+  readonly exists: boolean;
+}
+
 export interface CreateCommand extends CreateRequest {
   readonly op: 'create';
   readonly path: string;
@@ -37,6 +52,8 @@ export interface CreateCommand extends CreateRequest {
   readonly isClosed: boolean;
   /** Machine version 3: starts a writer's lease. */
   readonly leaseMs?: number | undefined;
+  /** Machine version 6: the command is the first append of a stream, and fails if the stream exists. */
+  readonly asAppend?: Pick<AppendCommand, 'sequence'> | undefined;
   /** The cut in the source. */
   readonly resolved?: ResolvedPosition | undefined;
 }
@@ -175,6 +192,12 @@ export const limitsVersion = 4;
 /** The machine version that adds sessions. */
 export const sessionsVersion = 5;
 
+/** The machine version that adds feeds, the creation of a stream by its first append, and shifted ids. */
+export const feedsVersion = 6;
+
+/** The version at which new commands are written. */
+export const currentVersion: number = feedsVersion;
+
 export type AnyCommand = Ticketed &
   (
     | StreamCommand
@@ -184,6 +207,8 @@ export type AnyCommand = Ticketed &
     | PackCommand
     | ExtendedCommand
     | RevokeCommand
+    | RestoredCommand
+    | FeedCommand
   );
 
 /** The format of a command. A replica applies none whose format it does not know. */

@@ -2,8 +2,9 @@
 import { streamPages } from '../../proto/buffer-owners.js';
 import type { Chunk, StreamData } from './chunks.js';
 import { chunksBackward, chunksBetween } from './chunks.js';
+import { lineagesIn, restoredId, shiftOf } from './lineages.js';
 import { Rejected } from './rejected.js';
-import type { StreamRecord } from './stream-record.js';
+import type { Continuation, StreamRecord } from './stream-record.js';
 import { hasLimits, isJson, isOffsetOf, offsetToken, streamAt } from './stream-record.js';
 
 /** A page is longer only if a single append is. */
@@ -21,6 +22,7 @@ export interface DataPage {
 /** A range of bytes that a stream reads from its own data, or from that of a source. */
 interface Part {
   readonly id: number;
+  readonly restores: readonly Continuation[] | undefined;
   readonly from: number;
   readonly to: number;
 }
@@ -129,6 +131,15 @@ export function issuedOffset(
   return offsetToken(owner, position);
 }
 
+/** The offset at the tail, unless the stream's id and tail determine it. */
+export function irregularTailOffset(
+  store: StreamData,
+  stream: StreamRecord | undefined,
+): string | undefined {
+  if (stream === undefined || (stream.source ?? stream.restores) === undefined) return undefined;
+  return issuedOffset(store, stream, stream.tail);
+}
+
 /**
  * What a token means in this stream. A fork also takes the tokens of its sources, up to the cut. Tokens of an earlier
  * stream at the same path are rejected with 410: their bytes were other ones.
@@ -163,18 +174,46 @@ function namedPosition(store: StreamData, stream: StreamRecord, token: string): 
       `invalid offset '${token}'; use -1 or an offset that the server returned`,
     );
   if (Number(id) === 0 && position === 0) return stream.start;
-  const part = partsOf(store, stream).find((each) => each.id === Number(id));
-  if (part === undefined) {
-    throw Number(id) < stream.id
-      ? new Rejected(
-          'OFFSET_TRIMMED',
-          `offset ${token} belongs to a deleted stream; read again from -1`,
-        )
-      : new Rejected('INVALID_ARGUMENT', `offset ${token} belongs to another stream`);
-  }
-  if (position > part.to)
+  const end = lastPositionWith(partsOf(store, stream), Number(id));
+  if (end !== undefined && position <= end) return position;
+  if (isLost(store, stream, Number(id), end !== undefined)) throw lostOffset(token);
+  if (end !== undefined)
     throw new Rejected('INVALID_ARGUMENT', `offset ${token} is beyond the end of the stream`);
-  return position;
+  throw Number(id) < stream.id
+    ? new Rejected(
+        'OFFSET_TRIMMED',
+        `offset ${token} belongs to a deleted stream; read again from -1`,
+      )
+    : new Rejected('INVALID_ARGUMENT', `offset ${token} belongs to another stream`);
+}
+
+/** The last position whose offset may have this id. Undefined if none has. */
+function lastPositionWith(parts: readonly Part[], id: number): number | undefined {
+  for (const { id: first, restores = [], to } of parts) {
+    const index = restores.findIndex(([, later]) => later === id);
+    if (index >= 0 || id === first) return Math.min(to, restores[index + 1]?.[0] ?? to);
+  }
+  return undefined;
+}
+
+/** Whether a restore explains an offset that the stream does not have. `isKnown` is true if it has others with that id. */
+export function isLost(
+  store: StreamData,
+  stream: StreamRecord,
+  id: number,
+  isKnown: boolean,
+): boolean {
+  const lineages = lineagesIn(store);
+  if (isKnown) return id < restoredId(lineages);
+  // Another restore of the same backup can have had higher ids.
+  return shiftOf(lineages, id) === undefined || (id > stream.id && restoredId(lineages) > 0);
+}
+
+export function lostOffset(token: string): Rejected {
+  return new Rejected(
+    'HISTORY_CHANGED',
+    `offset ${token} belongs to data that a restore or recovery has lost; discard what was derived from the stream, and read again from -1`,
+  );
 }
 
 export function trimmed(stream: StreamRecord, token: string): Rejected {
@@ -193,7 +232,7 @@ function partsOf(store: StreamData, stream: StreamRecord): Part[] {
   let to = stream.tail;
   for (let each: StreamRecord | undefined = stream; each !== undefined;) {
     const from: number = each.source?.cut ?? 0;
-    parts.unshift({ id: each.id, from, to });
+    parts.unshift({ id: each.id, restores: each.restores, from, to });
     to = Math.min(to, from);
     each = each.source && streamAt(store, each.source.path);
   }

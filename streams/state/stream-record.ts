@@ -15,6 +15,8 @@
  * | `reducers`                 | the prefixes that have a reducer                          |
  * | `routes`                   | the sharded prefixes and their logs (routes.ts)           |
  * | `groups`, `groups-deleted` | consumer groups (groups.ts)                               |
+ * | `feeds`, `compact/FEED`    | feeds (feeds.ts)                                          |
+ * | `lineages`                 | the restores, and the ids after each (lineages.ts)        |
  * | `outages`                  | the time without a leader (outages.ts)                    |
  * | `tiering`                  | true once tiering is enabled                              |
  */
@@ -53,7 +55,7 @@ export interface CreateRequest extends Limits {
 export type StreamError = 'writer-failed' | 'lease-expired';
 
 export interface StreamRecord extends Limits {
-  /** One more than the log offset at which the stream was created, so a reused path gets a new id. */
+  /** The id of the command that created the stream (lineages.ts), so a reused path gets a new one. */
   readonly id: number;
   readonly contentType: string;
   readonly wish: CreateRequest;
@@ -92,7 +94,15 @@ export interface StreamRecord extends Limits {
   readonly marks?: readonly Mark[];
   /** Machine version 4: the time in its key under `due/`, if it has one. */
   readonly dueMs?: number;
+  /** Machine version 6: where the stream has continued after each restore, in order. */
+  readonly restores?: readonly Continuation[];
 }
+
+/** The tail before a stream's first append in a new lineage, and the id that the offsets after it have. */
+export type Continuation = readonly [cut: number, id: number];
+
+/** What the offsets of a stream's own data depend on. */
+export type OffsetIds = Pick<StreamRecord, 'id' | 'restores'>;
 
 const digits = 16;
 export const padded = (number: number) => String(number).padStart(digits, '0');
@@ -139,14 +149,22 @@ export function ageDeadlineMs({ marks, maxAgeSeconds = Infinity }: StreamRecord)
   return (marks?.[0]?.[1] ?? Infinity) + maxAgeSeconds * 1000;
 }
 
-/** A token for clients. Tokens sort like positions, and belong to one stream. */
-export function offsetToken({ id }: Pick<StreamRecord, 'id'>, position: number): string {
-  return `${padded(id)}_${padded(position)}`;
+/** The id in the offset at a position. Together with the position, it identifies all data before it, across restores. */
+export function offsetIdAt({ id, restores }: OffsetIds, position: number): number {
+  return restores?.findLast(([cut]) => cut < position)?.[1] ?? id;
 }
 
-/** True if the token has this stream's own id, not that of a source or of an earlier stream at the same path. */
-export function isOffsetOf({ id }: StreamRecord, token: string): boolean {
-  return token.startsWith(padded(id));
+/** A token for clients. Tokens sort like positions, and belong to one stream. */
+export function offsetToken(stream: OffsetIds, position: number): string {
+  return `${padded(offsetIdAt(stream, position))}_${padded(position)}`;
+}
+
+/** True if the token has one of this stream's own ids, not that of a source or of an earlier stream at the same path. */
+export function isOffsetOf({ id, restores }: StreamRecord, token: string): boolean {
+  return (
+    token.startsWith(padded(id)) ||
+    restores?.some(([, later]) => token.startsWith(padded(later))) === true
+  );
 }
 
 /** Returns `application/json` for `Application/JSON; charset=utf-8`. */

@@ -5,8 +5,17 @@
  */
 import type { KeyValues } from '../../machine/store/key-values.js';
 import { rawOf } from '../../machine/store/key-values.js';
-import { chunkEnd, chunkKey, chunkPrefix, chunkStartBefore } from './chunks.js';
+import {
+  appendsInChunk,
+  chunkEnd,
+  chunkKey,
+  chunkPrefix,
+  chunkStartBefore,
+  isChunkKey,
+} from './chunks.js';
 import { removeData } from './extents.js';
+import { noteSwept } from './feed-compaction.js';
+import { compactionPrefix } from './feeds.js';
 import type { WorkItem } from './work-items.js';
 import { itemPrefix } from './work-items.js';
 import { trimAcknowledged } from './progress.js';
@@ -48,11 +57,14 @@ interface SweepStep extends Removal {
 interface Budget {
   keys: number;
   bytes: number;
+  /** The appends that have been removed from the current stream. */
+  appends: number;
 }
 
 /** The log time from which a command has something to sweep: 0 if it has now, Infinity if never. */
 export function nextSweepMs(store: KeyValues): number {
-  if (rawOf(store).firstKey(oldPrefix) !== undefined) return 0;
+  if ((rawOf(store).firstKey(oldPrefix) ?? rawOf(store).firstKey(compactionPrefix)) !== undefined)
+    return 0;
   const key = rawOf(store).firstKey(duePrefix);
   return key === undefined ? Infinity : Number(key.split('/')[1]);
 }
@@ -74,7 +86,7 @@ export function sweepBefore(step: SweepStep, isSweepCommand: boolean): void {
 export function sweepAfter(step: SweepStep, addedBytes: number): boolean {
   if (!step.isLimitsVersion) return false;
   const { store } = step;
-  const budget = { keys: removedMax, bytes: removedBytesMax + 2 * addedBytes };
+  const budget = { keys: removedMax, bytes: removedBytesMax + 2 * addedBytes, appends: 0 };
   while (!isSpent(budget)) {
     const key = rawOf(store).firstKey(oldPrefix);
     if (key === undefined) break;
@@ -83,6 +95,8 @@ export function sweepAfter(step: SweepStep, addedBytes: number): boolean {
     const isDone =
       end === null ? removeEverything(step, id, budget) : removeTrimmed(store, id, end, budget);
     if (isDone) store.delete(key);
+    noteSwept(store, id, budget.appends, isDone && end === null);
+    budget.appends = 0;
     budget.keys -= 1;
   }
   return budget.keys < removedMax;
@@ -95,7 +109,9 @@ function isSpent({ keys, bytes }: Budget): boolean {
 function removeKey(store: KeyValues, key: string, budget: Budget): void {
   budget.keys -= 1;
   // Not the length of a decoded value, which differs between replicas.
-  budget.bytes -= rawOf(store).borrow(key)?.length ?? 0;
+  const value = rawOf(store).borrow(key);
+  budget.bytes -= value?.length ?? 0;
+  if (value !== undefined && isChunkKey(key)) budget.appends += appendsInChunk(value);
   removeData(store, key);
 }
 

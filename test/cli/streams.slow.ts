@@ -53,6 +53,7 @@ t.test('tail decodes the reserved log, and the default log has only entries', as
     '[streams: upgrade version=3]',
     '[streams: upgrade version=4]',
     '[streams: upgrade version=5]',
+    '[streams: upgrade version=6]',
     '[streams: create orders contentType=application/json]',
   ]);
   t.notOk(decoded.includes('three'));

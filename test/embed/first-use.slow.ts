@@ -8,7 +8,7 @@ import { internal } from '../../client/internal.js';
 import { quiet } from '../../common/logger.js';
 import type { Client, LogLog, ReadOptions } from '../../index.js';
 import { Machine, Node, open, Streams } from '../../index.js';
-import { sessionsVersion } from '../../streams/state/stream-command.js';
+import { currentVersion } from '../../streams/state/stream-command.js';
 import { resultOf } from '../cli/shell.js';
 import { all } from '../streams/simulated-streams.js';
 import { loglogProgram } from '../support/program.js';
@@ -69,7 +69,7 @@ t.test('commands, reads and a restore start no machine', async (t) => {
 
   await using restored = await openIn('restored');
   await restored.streams.create('chat');
-  t.equal(await storedVersionOf(restored.client), sessionsVersion);
+  t.equal(await storedVersionOf(restored.client), currentVersion);
   t.match(await machineLog(restored.client).status(), { nodes: [{ space: { reclaims: true } }] });
 });
 
@@ -134,6 +134,6 @@ t.test('tiering as the first use starts the newest version', async (t) => {
   const archive = pathToFileURL(join(root, 'archive')).href;
   await using application = await openIn('tiered', { archive });
   await Streams.enableTiering(application.client);
-  t.equal(await storedVersionOf(application.client), sessionsVersion);
+  t.equal(await storedVersionOf(application.client), currentVersion);
   t.ok((await application.streams[internal].service().perform('layout', {})).isTiered);
 });

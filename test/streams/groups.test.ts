@@ -273,7 +273,7 @@ t.test(
       await Promise.all(paths.map((path) => streams.append(path, 'x'.repeat(3000))));
     await streams.consume('queue', { prefix: 'a/', trim: true, concurrency: 50 }, () => {});
     await pause(100);
-    const options = { name: 'streams', version: 5, apply: applyCommand };
+    const options = { name: 'streams', version: 6, apply: applyCommand };
     await using replica = await Machine[internal](admin, options, { builtIn: {} });
     t.same([...replica.store.entries({ prefix: 'data/' })], []);
   }),

@@ -5,7 +5,7 @@ import { internal } from '../../../client/internal.js';
 import type { Client, ScheduleOptions, StreamWorker, Tick } from '../../../index.js';
 import { Machine } from '../../../index.js';
 import { applyCommand } from '../../../streams/state/apply.js';
-import { encodeCommand, sessionsVersion } from '../../../streams/state/stream-command.js';
+import { encodeCommand, currentVersion } from '../../../streams/state/stream-command.js';
 import { fc, seeds } from '../../support/seeds.js';
 import { codeOf, json, request, simulated } from '../../streams/simulated-streams.js';
 
@@ -14,7 +14,7 @@ const every = (seconds: number): string => `*/${seconds} * * * * *`;
 
 /** Submits a command as a client of 0.3.0 could. */
 async function submit(client: Client, command: Parameters<typeof encodeCommand>[0], data = '') {
-  const options = { name: 'streams', apply: applyCommand, version: sessionsVersion };
+  const options = { name: 'streams', apply: applyCommand, version: currentVersion };
   await using machine = await Machine[internal](client, options, { builtIn: {} });
   return (await machine.submit(encodeCommand(command, Buffer.from(data)))).reply;
 }

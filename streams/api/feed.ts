@@ -1,0 +1,205 @@
+/** `streams.feed`: the appends of all streams under a prefix, in one order. */
+import type { ReadOptions } from '../../client/read/read-options.js';
+import { checkOneStart, sinceType, timeOf } from '../../client/read/read-options.js';
+import { reasonOf, Scope, untilAborted } from '../../common/call-scope.js';
+import type { OnInterrupt } from '../../common/interruptible.js';
+import { interruptible } from '../../common/interruptible.js';
+import { noteDelivery } from '../../common/keep-alive.js';
+import type { OptionTypes } from '../../common/option-types.js';
+import { checkOptions, optionTypes, shown } from '../../common/option-types.js';
+import { canonicalName } from '../../common/stream-names.js';
+import { LogLogError } from '../../proto/errors.js';
+import type { FeedPage, FeedPageAppend, FeedScan } from '../service/feed-reads.js';
+import type { StreamService } from '../service/stream-service.js';
+import { shuttingDown } from '../service/watchers.js';
+import { isPosition } from '../state/feed-positions.js';
+import { schedulesPrefix } from '../state/groups.js';
+import { asArray } from '../state/json-messages.js';
+import { textBytesMax } from '../state/stream-limits.js';
+import type { StreamPosition } from './call-arguments.js';
+import { invalid } from './call-arguments.js';
+import { callError, throwCallError } from './call-errors.js';
+import { throughOutages } from './direct-reads.js';
+
+/** Options of `feed.read`. Without any, it reads from the start of the feed to its current end. */
+export interface FeedReadOptions {
+  /** Starts after this position, or at `'start'` or `'end'`. The default is `'start'`. */
+  readonly from?: string | undefined;
+  /**
+   * Starts at the first append that was made at or after this time. It accepts a Date, Unix time in milliseconds, or text such
+   * as `'10m'` or `'2026-01-31'`.
+   */
+  readonly since?: ReadOptions['since'];
+  /** Starts this many appends before `to`, or before the end. They are still returned in commit order. */
+  readonly last?: number | undefined;
+  /** Stops after the append with this position. */
+  readonly to?: string | undefined;
+  /** Stops after this many appends; unlimited by default. */
+  readonly limit?: number | undefined;
+  /** Waits for new appends indefinitely. By default, reading stops at the current end. */
+  readonly follow?: boolean | undefined;
+  /** Aborting it ends the loop: normally with `follow`, and otherwise with CANCELLED, or DEADLINE for a timeout. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** One append to a stream of a feed. `nextOffset` is the offset after it in that stream. */
+export interface FeedEntry<Message = unknown> extends StreamPosition {
+  /** The path of the stream, percent-encoded. */
+  readonly path: string;
+  /** An opaque string that sorts in the order of the feed. Pass it as `from` to resume after this append. */
+  readonly position: string;
+  /** When the leader ordered the append. One from before the feed has the time at which the feed was added. */
+  readonly time: Date;
+  /** The bytes of the append. In a JSON stream, they are a JSON array. */
+  readonly data: Buffer;
+  /** The messages of a JSON stream. Empty for other streams. */
+  readonly messages: Message[];
+}
+
+/** The appends of all streams under a prefix, in commit order. */
+export interface Feed<Message = unknown> {
+  /** Reads everything that was acknowledged before the loop starts, except what has been deleted, trimmed or has expired. */
+  read(options?: FeedReadOptions): AsyncGenerator<FeedEntry<Message>, void>;
+  /** Removes the feed and its index permanently, which invalidates its positions. The streams remain. */
+  remove(): Promise<void>;
+}
+
+const positionType = {
+  what: "the position of a feed's entry, 'start' or 'end'",
+  code: 'OFFSET_INVALID',
+  accepts: (value: unknown): boolean => value === 'start' || value === 'end' || isPosition(value),
+} as const;
+
+const readTypes: OptionTypes<FeedReadOptions> = {
+  from: positionType,
+  since: sinceType,
+  last: optionTypes.limit,
+  to: positionType,
+  limit: optionTypes.limit,
+  follow: optionTypes.flag,
+  signal: optionTypes.signal,
+};
+
+/** It writes only if the feed is new, so a client without the append permission can use an existing one. */
+export async function addFeed<Message>(
+  service: StreamService,
+  name: string,
+): Promise<Feed<Message>> {
+  const existing = await findFeed<Message>(service, name);
+  if (existing !== undefined) return existing;
+  const prefix = checkedPrefix(name);
+  await service.perform('record', { op: 'feed', prefix, exists: true }).catch(throwCallError);
+  return feedAt(service, prefix);
+}
+
+export async function findFeed<Message>(
+  service: StreamService,
+  name: string,
+): Promise<Feed<Message> | undefined> {
+  const prefix = checkedPrefix(name);
+  await service.order.afterWrites(name);
+  const { exists } = await service.perform('hasFeed', { prefix }).catch(throwCallError);
+  return exists ? feedAt(service, prefix) : undefined;
+}
+
+function checkedPrefix(name: string): string {
+  if (typeof name !== 'string')
+    throw invalid(`the prefix of a feed must be a string such as 'orders/', got ${shown(name)}`);
+  const prefix = name.length > textBytesMax ? name : canonicalName(name);
+  if (prefix.length > textBytesMax)
+    throw invalid(`the prefix of a feed exceeds the limit of ${textBytesMax} bytes`);
+  if (prefix.startsWith(schedulesPrefix))
+    throw invalid(`the prefix ${schedulesPrefix} is reserved for schedules, and has no feed`);
+  return prefix;
+}
+
+function feedAt<Message>(service: StreamService, prefix: string): Feed<Message> {
+  return {
+    read: (options = {}) =>
+      interruptible((onInterrupt) => entriesOf<Message>(service, prefix, options, onInterrupt)),
+    async remove() {
+      await service.perform('record', { op: 'feed', prefix, exists: false }).catch(throwCallError);
+    },
+  };
+}
+
+async function* entriesOf<Message>(
+  service: StreamService,
+  prefix: string,
+  options: FeedReadOptions,
+  onInterrupt: OnInterrupt,
+): AsyncGenerator<FeedEntry<Message>, void> {
+  checkOptions('read', options, readTypes);
+  checkOneStart(options);
+  const { follow = false, signal } = options;
+  const scope = new Scope(service.clock, 'read', { signal });
+  const ended = new AbortController();
+  scope.onAbort(() => ended.abort(scope.reason));
+  if (follow) onInterrupt(() => scope.abort(new LogLogError('CANCELLED', 'the read has ended')));
+  let release: (() => void) | undefined;
+  try {
+    if (scope.reason !== undefined) throw scope.reason;
+    const followers = follow ? service.ownFollowers : service.lastingReads;
+    release = followers.hold(() => ended.abort(callError(shuttingDown())));
+    const range = await untilAborted(locate(service, prefix, options, ended.signal), ended.signal);
+    const to = follow && options.to === undefined ? undefined : range.to;
+    let left = options.limit ?? Infinity;
+    const pageAfter = (after: string): Promise<FeedPage> => {
+      const request = { prefix, after, to, limit: Math.min(left, Number.MAX_SAFE_INTEGER) };
+      const read = async (): Promise<FeedPage> => {
+        if (ended.signal.aborted) throw new LogLogError('CANCELLED', 'the read has ended');
+        return service.perform('feedPage', request, ended.signal);
+      };
+      return untilAborted(follow ? throughOutages(service, read) : read(), ended.signal);
+    };
+    for (let next = pageAfter(range.from); ;) {
+      const page: FeedPage = await next;
+      left -= page.appends.length;
+      const isDone = left === 0 || (page.isLast && to !== undefined);
+      // The replica reads the next page while the loop processes this one.
+      if (!isDone && !page.isLast) next = service.nextTurn().then(() => pageAfter(page.next));
+      next.catch(() => {}); // the loop may end before it needs that page
+      if (follow && page.appends.length > 0) noteDelivery();
+      let at = 0;
+      for (const append of page.appends) {
+        if (ended.signal.aborted) throw reasonOf(ended.signal);
+        yield entryOf<Message>(append, page.bytes.subarray(at, (at += append[2])));
+      }
+      if (isDone) return;
+      if (page.isLast) next = pageAfter(page.next);
+    }
+  } catch (error) {
+    // Without `follow`, a read that ends normally is complete.
+    if (error === scope.reason && follow) return;
+    throw callError(error);
+  } finally {
+    release?.();
+    scope.end();
+    ended.abort(new LogLogError('CANCELLED', 'the read has ended'));
+  }
+}
+
+async function locate(
+  service: StreamService,
+  prefix: string,
+  { from = 'start', to = 'end', since, last }: FeedReadOptions,
+  signal: AbortSignal,
+): Promise<{ from: string; to: string }> {
+  const sinceMs = since === undefined ? undefined : timeOf(since, service.clock.wallMs());
+  await service.order.afterWrites('');
+  const range = await service.perform('locateFeed', { prefix, from, to, sinceMs });
+  if (last === undefined || last === Infinity) return range;
+  let scan: FeedScan = { position: range.to, left: last };
+  while (scan.left > 0 && !signal.aborted) {
+    scan = await service.perform('scanFeed', { prefix, ...scan });
+    await service.nextTurn();
+  }
+  return { from: scan.position, to: range.to };
+}
+
+function entryOf<Message>(append: FeedPageAppend, bytes: Buffer): FeedEntry<Message> {
+  const [path, hasMessages, , timeMs, position, nextOffset] = append;
+  const data = hasMessages ? asArray(bytes) : Buffer.from(bytes);
+  const messages = hasMessages ? (JSON.parse(data.toString()) as Message[]) : [];
+  return { path, position, time: new Date(timeMs), nextOffset, data, messages };
+}
