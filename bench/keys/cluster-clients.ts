@@ -11,7 +11,7 @@ export interface KeyValueStore {
   get(key: string): Promise<unknown>;
 }
 
-interface Target {
+export interface Target {
   readonly members: readonly { readonly id: string; readonly address: string }[];
   readonly tls: CertificateFiles | undefined;
   readonly clients: string;

@@ -9,7 +9,7 @@ import { TestAuthority } from '../../test/support/certificates.js';
 import type { Defer } from '../jobs/backends.js';
 import type { ServerPlan } from '../servers.js';
 import { eventually, killServers, planServers, ServerProcess, versionOf } from '../servers.js';
-import type { KeyValueStore } from './cluster-clients.js';
+import type { KeyValueStore, Target } from './cluster-clients.js';
 import { clusterClients } from './cluster-clients.js';
 
 interface Member extends ServerPlan {
@@ -91,10 +91,19 @@ const argumentsOf: Record<SystemName, (own: Member, all: readonly Member[]) => s
 };
 
 /** Resolves with undefined if the server is not installed. */
-export async function startCluster(
+export function startCluster(
+  name: SystemName,
+  options: ClusterOptions,
+): Promise<KeyValueStore | undefined> {
+  return startClusterFor<KeyValueStore>(name, options, clusterClients[name]);
+}
+
+/** Like `startCluster`, with another client. `connect` must reject until the cluster is ready. */
+export async function startClusterFor<Client>(
   name: SystemName,
   { directory, defer, clients, isRemote }: ClusterOptions,
-): Promise<KeyValueStore | undefined> {
+  connect: (target: Target) => Promise<Client>,
+): Promise<Client | undefined> {
   if ((await versionOf(programs[name], ['--version'])) === undefined) return undefined;
   const plans = await planServers(directory);
   const ports = plans.flatMap(({ port, peerPort }) => [port, peerPort]);
@@ -113,9 +122,7 @@ export async function startCluster(
   );
   defer(() => killServers(servers));
   const tls = await ca?.client('bench');
-  return eventually<KeyValueStore>(servers, () =>
-    clusterClients[name]({ members, tls, clients, defer }),
-  );
+  return eventually(servers, () => connect({ members, tls, clients, defer }));
 }
 
 async function delayed(ports: readonly number[], defer: Defer): Promise<number[]> {

@@ -9,13 +9,16 @@ import type { OptionTypes } from '../../common/option-types.js';
 import { checkOptions, optionTypes, shown } from '../../common/option-types.js';
 import { canonicalName } from '../../common/stream-names.js';
 import { LogLogError } from '../../proto/errors.js';
-import type { FeedPage, FeedPageAppend, FeedScan } from '../service/feed-reads.js';
+import type { FeedPage, FeedScan } from '../service/feed-reads.js';
 import type { StreamService } from '../service/stream-service.js';
 import { shuttingDown } from '../service/watchers.js';
-import { isPosition } from '../state/feed-positions.js';
+import type { StoredEntry } from '../state/feed-entries.js';
+import { entriesIn, pathOf } from '../state/feed-entries.js';
+import { FeedPositions, isPosition } from '../state/feed-positions.js';
 import { schedulesPrefix } from '../state/groups.js';
 import { asArray } from '../state/json-messages.js';
 import { textBytesMax } from '../state/stream-limits.js';
+import { offsetToken } from '../state/stream-record.js';
 import type { StreamPosition } from './call-arguments.js';
 import { invalid } from './call-arguments.js';
 import { callError, throwCallError } from './call-errors.js';
@@ -154,16 +157,17 @@ async function* entriesOf<Message>(
     };
     for (let next = pageAfter(range.from); ;) {
       const page: FeedPage = await next;
-      left -= page.appends.length;
+      const entries = entriesIn(page.bytes);
+      left -= entries.length;
       const isDone = left === 0 || (page.isLast && to !== undefined);
       // The replica reads the next page while the loop processes this one.
       if (!isDone && !page.isLast) next = service.nextTurn().then(() => pageAfter(page.next));
       next.catch(() => {}); // the loop may end before it needs that page
-      if (follow && page.appends.length > 0) noteDelivery();
-      let at = 0;
-      for (const append of page.appends) {
+      if (follow && entries.length > 0) noteDelivery();
+      const positions = new FeedPositions(page.feed, page.lineages);
+      for (const entry of entries) {
         if (ended.signal.aborted) throw reasonOf(ended.signal);
-        yield entryOf<Message>(append, page.bytes.subarray(at, (at += append[2])));
+        yield entryOf<Message>(entry, positions);
       }
       if (isDone) return;
       if (page.isLast) next = pageAfter(page.next);
@@ -197,9 +201,16 @@ async function locate(
   return { from: scan.position, to: range.to };
 }
 
-function entryOf<Message>(append: FeedPageAppend, bytes: Buffer): FeedEntry<Message> {
-  const [path, hasMessages, , timeMs, position, nextOffset] = append;
-  const data = hasMessages ? asArray(bytes) : Buffer.from(bytes);
-  const messages = hasMessages ? (JSON.parse(data.toString()) as Message[]) : [];
-  return { path, position, time: new Date(timeMs), nextOffset, data, messages };
+function entryOf<Message>(entry: StoredEntry, positions: FeedPositions): FeedEntry<Message> {
+  const { command, timeMs, offsetId, end, isJson, page, dataAt, nextAt } = entry;
+  const [path, bytes] = [pathOf(entry), page.subarray(dataAt, nextAt)];
+  const data = isJson ? asArray(bytes) : Buffer.from(bytes);
+  return {
+    path,
+    position: positions.format(command === 0 ? { path, end } : entry),
+    time: new Date(timeMs),
+    nextOffset: offsetToken({ id: offsetId }, end),
+    data,
+    messages: isJson ? (JSON.parse(data.toString()) as Message[]) : [],
+  };
 }

@@ -3,23 +3,28 @@ import { streamPages } from '../../proto/buffer-owners.js';
 import type { Chunk, StreamData } from '../state/chunks.js';
 import { chunksBetween } from '../state/chunks.js';
 import { ColdData } from '../state/extents.js';
-import type { Member } from '../state/feed-index.js';
+import type { NewEntry, StoredEntry } from '../state/feed-entries.js';
+import { encodeEntries, entryHeadBytes } from '../state/feed-entries.js';
 import type { Place } from '../state/feed-positions.js';
 import { FeedPositions, feedStart, isAfter } from '../state/feed-positions.js';
-import type { FeedAppend, Walk } from '../state/feed-walks.js';
+import type { Visit, Walk } from '../state/feed-walks.js';
 import { feedEnd, placeSince, walkBackward, walkForward } from '../state/feed-walks.js';
+import type { Feed } from '../state/feeds.js';
 import { feedChange, feedOf } from '../state/feeds.js';
+import type { Lineages } from '../state/lineages.js';
 import { activeLineagesIn, idAt } from '../state/lineages.js';
 import { hasCode, Rejected } from '../state/rejected.js';
 import { pageBytesMax } from '../state/stream-page.js';
-import { isJson, offsetToken } from '../state/stream-record.js';
 import type { Gateway } from './gateway.js';
 
 /** How long a page waits for an append. It is below the timeout of a forwarded call. */
 const waitMs = 4000;
 
 /** The most places that one operation visits, during which its replica applies no command. */
-const visitedMax = 1024;
+const visitedMax = 4096;
+
+/** A visit that reads a stream counts this many times. */
+const slowVisitWeight = 8;
 
 export interface AtFeed {
   readonly prefix: string;
@@ -83,19 +88,12 @@ export interface FeedPageRequest extends AtFeed {
   readonly isPoll?: boolean;
 }
 
-export type FeedPageAppend = readonly [
-  path: string,
-  hasMessages: boolean,
-  length: number,
-  timeMs: number,
-  position: string,
-  nextOffset: string,
-];
-
 export interface FeedPage {
-  readonly appends: readonly FeedPageAppend[];
-  /** Their data, in order. */
+  /** Entries with their data; see feed-entries.ts. */
   readonly bytes: Buffer;
+  /** What the reader computes their positions from. */
+  readonly feed: Feed;
+  readonly lineages: Lineages;
   /** Where the next page begins. */
   readonly next: string;
   /** True if nothing follows before `to`, or before the end of the feed. */
@@ -113,7 +111,7 @@ export async function feedPage(
   for (let { after } = request; ;) {
     const { applied } = machine;
     const page = await onFeed(gateway, prefix, (view) => readPage(view, { ...request, after }));
-    if (page.appends.length > 0 || !page.isLast || to !== undefined || signal?.aborted) return page;
+    if (page.bytes.length > 0 || !page.isLast || to !== undefined || signal?.aborted) return page;
     after = page.next;
     const leftMs = endMs - clock.monotonicMs();
     if (leftMs <= 0 || isPoll) return gateway.checkConnected().then(() => page);
@@ -125,40 +123,65 @@ export async function feedPage(
 function readPage(view: FeedView, request: FeedPageRequest): FeedPage {
   let last = view.placeOf(request.after);
   const end = request.to === undefined ? undefined : view.placeOf(request.to);
-  const appends: FeedPageAppend[] = [];
-  const pieces: Buffer[] = [];
-  let [bytes, isPastEnd] = [0, false];
-  const isExhausted = stepThrough(walkForward(view, last), ({ place, append }) => {
+  const runs = new Runs();
+  let [left, isPastEnd] = [request.limit, false];
+  const isExhausted = stepThrough(walkForward(view, last), ({ place, entry }) => {
     if (end !== undefined && isAfter(place, end)) return !(isPastEnd = true);
-    if (append !== undefined) {
-      const { member, from, to, timeMs } = append;
-      if (bytes > 0 && bytes + to - from > pageBytesMax) return false;
-      pieces.push(...view.piecesOf(append));
-      bytes += to - from;
-      const { path, stream } = member;
-      const [position, offset] = [view.positions.format(place), offsetToken(stream, to)];
-      appends.push([path, isJson(stream.contentType), to - from, timeMs, position, offset]);
+    if (entry !== undefined) {
+      if (runs.bytes > 0 && runs.bytes + entryHeadBytes + entry.length > pageBytesMax) return false;
+      if ('data' in entry) runs.addBytes(encodeEntries([{ ...entry, data: view.dataOf(entry) }]));
+      else runs.add(entry);
+      left -= 1;
     }
     last = place;
-    return appends.length < request.limit;
+    return left > 0;
   });
-  const data = streamPages.allocate(bytes);
-  pieces.reduce((at, piece) => at + piece.copy(data, at), 0);
-  const next = view.positions.format(last);
-  return { appends, bytes: data, next, isLast: isExhausted || isPastEnd };
+  const { feed, lineages, positions } = view;
+  const isLast = isExhausted || isPastEnd;
+  return { bytes: runs.joined(), feed, lineages, next: positions.format(last), isLast };
+}
+
+/** Collects ranges of buffers. Consecutive entries of one page are copied together. */
+class Runs {
+  bytes = 0;
+  readonly #runs: { readonly page: Buffer; readonly at: number; nextAt: number }[] = [];
+
+  add({ page, at, nextAt }: Pick<StoredEntry, 'page' | 'at' | 'nextAt'>): void {
+    const last = this.#runs.at(-1);
+    if (last?.page === page && last.nextAt === at) last.nextAt = nextAt;
+    else this.#runs.push({ page, at, nextAt });
+    this.bytes += nextAt - at;
+  }
+
+  addBytes(page: Buffer): void {
+    this.add({ page, at: 0, nextAt: page.length });
+  }
+
+  joined(): Buffer {
+    const bytes = streamPages.allocate(this.bytes);
+    this.#runs.reduce((to, { page, at, nextAt }) => to + page.copy(bytes, to, at, nextAt), 0);
+    return bytes;
+  }
 }
 
 /**
  * Calls `visit` until it returns false, and returns whether the walk has ended first. Tiered data that is not in memory ends the
  * step early, unless it is needed at once: loading it repeats the whole step.
  */
-function stepThrough<Item>(walk: Iterable<Item>, visit: (item: Item) => boolean): boolean {
+function stepThrough<Item extends Visit>(
+  walk: Iterable<Item>,
+  visit: (item: Item) => boolean,
+): boolean {
   let visited = 0;
   try {
-    for (const item of walk) if (!visit(item) || (visited += 1) === visitedMax) return false;
+    for (const item of walk) {
+      visited += item.isQuick ? 1 : slowVisitWeight;
+      if (!visit(item) || visited >= visitedMax) return false;
+    }
     return true;
   } catch (error) {
-    if (error instanceof ColdData && visited > 1) return false;
+    // The first visit may be of the place at which the step began, and the last may be incomplete.
+    if (error instanceof ColdData && visited > 2 * slowVisitWeight) return false;
     throw error;
   }
 }
@@ -184,12 +207,13 @@ async function onFeed<Result>(
 class FeedView implements Walk {
   readonly store: Walk['store'];
   readonly data: StreamData;
-  readonly feed: Walk['feed'];
+  readonly feed: Feed;
+  readonly lineages: Lineages;
   readonly positions: FeedPositions;
   /** The id of the next command that this replica applies is at least this. */
   readonly #nextId: number;
   /** The chunk that each stream was last read from. */
-  readonly #chunks = new Map<Member, Chunk>();
+  readonly #chunks = new Map<number, Chunk>();
 
   constructor({ store, parts }: Gateway, prefix: string, data: StreamData) {
     const feed = feedOf(store, prefix);
@@ -198,6 +222,7 @@ class FeedView implements Walk {
     this.store = store;
     this.data = data;
     this.feed = feed;
+    this.lineages = lineages;
     this.positions = new FeedPositions(feed, lineages);
     this.#nextId = idAt(lineages, parts.machine.applied);
   }
@@ -211,14 +236,17 @@ class FeedView implements Walk {
     );
   }
 
-  piecesOf({ member, from, to }: FeedAppend): Buffer[] {
-    const known = this.#chunks.get(member);
-    const isKnown = known !== undefined && known.start <= from && known.end >= to;
-    const chunks = isKnown ? [known] : [...chunksBetween(this.data, member.stream.id, from, to)];
-    return chunks.map((chunk) => {
-      this.#chunks.set(member, chunk);
-      return chunk.bytes.subarray(Math.max(0, from - chunk.start), to - chunk.start);
-    });
+  dataOf({ stream, end, length }: NewEntry): Buffer {
+    const from = end - length;
+    const known = this.#chunks.get(stream);
+    const isKnown = known !== undefined && known.start <= from && known.end >= end;
+    const pieces = (isKnown ? [known] : [...chunksBetween(this.data, stream, from, end)]).map(
+      (chunk) => {
+        this.#chunks.set(stream, chunk);
+        return chunk.bytes.subarray(Math.max(0, from - chunk.start), end - chunk.start);
+      },
+    );
+    return Buffer.concat(pieces);
   }
 }
 

@@ -4,9 +4,10 @@ import type { BuiltInCommand, Command } from '../../machine/machine-options.js';
 import { appendsIn } from './append-batch.js';
 import { applyBinding, applyCheckpoint } from './checkpoints.js';
 import { applyConsumer } from './consumers.js';
-import { compactFeed } from './feed-compaction.js';
+import { applyFeed } from './feed-commands.js';
+import { compactFeeds } from './feed-compaction.js';
 import { FeedWriter } from './feed-index.js';
-import { applyFeed, feedsIn } from './feeds.js';
+import { feedsIn } from './feeds.js';
 import type { GroupCommand } from './group-commands.js';
 import { applyGroupChange } from './group-commands.js';
 import { groupChange, tokenAt } from './groups.js';
@@ -127,9 +128,9 @@ function applyDecoded(
     sweepBefore(step, isSweep);
     const applied = work(step);
     const isWriter = command.op === 'touch' ? !isSweep : command.op !== 'work' && hasLease(command);
-    step.feeds?.save(step.id, timeMs, step.changed);
+    step.feeds?.save(step.changed);
     if (sweepAfter(step, applied.addedBytes)) noteRemoved(store, offset);
-    if (step.feeds !== undefined) compactFeed(store, isSweep);
+    if (step.feeds !== undefined) compactFeeds(step, isSweep, step.feeds.addedPages);
     return isWriter ? { ...applied, leases: writerLeases(store, step.changed) } : applied;
   };
   if (version < feedsVersion && (command.op === 'feed' || 'asAppend' in command))
@@ -205,15 +206,16 @@ function stepAt(
   bytes: Buffer,
 ): Step {
   const [lineages, feeds] = [activeLineagesIn(store), feedsIn(store)];
+  const id = idAt(lineages, offset);
   return {
     store,
     isLimitsVersion: version >= limitsVersion,
     timeMs,
-    id: idAt(lineages, offset),
+    id,
     bytes,
     changed: [],
     restoredId: restoredId(lineages),
-    feeds: feeds.length === 0 ? undefined : new FeedWriter(store, feeds),
+    feeds: feeds.length === 0 ? undefined : new FeedWriter(store, feeds, id, timeMs),
   };
 }
 

@@ -1,72 +1,127 @@
 /**
- * Removes the index entries of appends that no longer exist. Readers skip such entries, so this only frees space.
+ * Removes the index entries of appends that no longer exist. Readers skip such entries, but they take space, and may have a copy
+ * of deleted data.
  *
- * The sweep counts the appends in the chunks that it removes. When they amount to a quarter of the index, a pass rewrites all
- * pages, a few with each command. Its cost is therefore proportional to what has been removed.
+ * The sweep reports the chunks that it removes. A pass then examines all pages, a few with each command. It begins when the
+ * removed appends amount to a quarter of the index, or else after a delay that is proportional to the index. Passes therefore
+ * take a bounded share of the writes and of the time.
  */
 import type { KeyValues } from '../../machine/store/key-values.js';
 import { rawOf } from '../../machine/store/key-values.js';
 import { ownedCopy } from '../../proto/owned-bytes.js';
+import { bytesOf, entriesIn } from './feed-entries.js';
 import {
-  entryAt,
-  entryBytes,
-  joinedEntriesMax,
+  indexPageBytes,
+  joinPage,
   Members,
   pageAt,
   pageFrom,
   pagePrefix,
-  storePage,
+  pagesEnd,
 } from './feed-index.js';
 import type { Feed } from './feeds.js';
-import { compactionKey, feedsIn, memberPath, memberPrefix } from './feeds.js';
+import { feedsIn, memberKey } from './feeds.js';
 import { dataPrefix } from './stream-record.js';
 
-/** The most pages that one command compacts. It adds at most one, so a pass ends. */
+/** About a hundred times as long as examining a page takes. */
+const delayMsPerPage = 20;
+
+/** The most pages of a feed that one command examines. An append also examines twice the pages that it adds, so a pass ends. */
 const pagesByCommandMax = 2;
-const pagesBySweepMax = 16;
+const pagesBySweepMax = 64;
 
-const garbageKey = (feed: Feed): string => `${dataPrefix(feed.id)}g`;
+/** Absent while the index has no entry of an append that has been swept. */
+interface Compaction {
+  /** An estimate of what has been swept since the last pass began. */
+  readonly garbageBytes: number;
+  /** When the next pass begins, if there is garbage. */
+  readonly dueMs: number;
+  /** During a pass, the key at which it continues. */
+  readonly next?: string | undefined;
+}
 
-/** The sweep has removed this many appends of a stream. With `isComplete`, nothing of the stream remains. */
-export function noteSwept(store: KeyValues, id: number, count: number, isComplete: boolean): void {
+const compactionKey = (feed: Feed): string => `${dataPrefix(feed.id)}g`;
+
+function compactionOf(store: KeyValues, feed: Feed): Compaction | undefined {
+  return rawOf(store).shared<Compaction>(compactionKey(feed))?.value;
+}
+
+interface Step {
+  readonly store: KeyValues;
+  readonly timeMs: number;
+}
+
+/** The sweep has removed appends of a stream, whose entries take at most `bytes`. With `isComplete`, the stream is gone. */
+export function noteSwept(
+  { store, timeMs }: Step,
+  id: number,
+  bytes: number,
+  isComplete: boolean,
+): void {
   for (const feed of feedsIn(store)) {
-    const path = memberPath(store, feed, id);
-    if (path === undefined) continue;
-    if (isComplete) store.delete(memberPrefix(feed, id) + path);
-    if (count === 0) continue;
-    store.set(garbageKey(feed), (store.get<number>(garbageKey(feed)) ?? 0) + count);
-    beginIfDue(store, feed);
+    const key = memberKey(store, feed, id);
+    if (key === undefined) continue;
+    if (isComplete) store.delete(key);
+    if (bytes === 0) continue;
+    // The last page may be nearly empty.
+    const pages = rawOf(store).index.count(pagePrefix(feed), pagesEnd(feed)) - 1;
+    const known = compactionOf(store, feed);
+    const garbageBytes = (known?.garbageBytes ?? 0) + bytes;
+    const delayMs = 4 * garbageBytes >= pages * indexPageBytes ? 0 : pages * delayMsPerPage;
+    const dueMs = Math.min(known?.garbageBytes ? known.dueMs : Infinity, timeMs + delayMs);
+    store.set(compactionKey(feed), { garbageBytes, dueMs, next: known?.next } satisfies Compaction);
   }
 }
 
-function beginIfDue(store: KeyValues, feed: Feed): void {
-  const garbage = store.get<number>(garbageKey(feed));
-  if (garbage === undefined || store.has(compactionKey(feed))) return;
-  const prefix = pagePrefix(feed);
-  // The last page may be nearly empty.
-  const fullPages = rawOf(store).index.count(prefix, `${prefix}:`) - 1;
-  if (4 * garbage < fullPages * joinedEntriesMax) return;
-  store.delete(garbageKey(feed));
-  store.set(compactionKey(feed), prefix);
+/** The log time from which a command has a page to examine. */
+export function nextCompactionMs(store: KeyValues): number {
+  return Math.min(...feedsIn(store).map((feed) => dueMsOf(compactionOf(store, feed))));
 }
 
-/** Continues the pass of one feed, if there is any. */
-export function compactFeed(store: KeyValues, isSweepCommand: boolean): void {
-  const pagesMax = isSweepCommand ? pagesBySweepMax : pagesByCommandMax;
-  const feed = feedsIn(store).find((each) => store.has(compactionKey(each)));
-  if (feed === undefined) return;
+function dueMsOf(compaction: Compaction | undefined): number {
+  return compaction?.next === undefined ? (compaction?.dueMs ?? Infinity) : 0;
+}
+
+/** Begins or continues the passes that are due. */
+export function compactFeeds(
+  { store, timeMs }: Step,
+  isSweepCommand: boolean,
+  addedPages: number,
+): void {
+  const pagesMax = isSweepCommand ? pagesBySweepMax : pagesByCommandMax + 2 * addedPages;
+  for (const feed of feedsIn(store)) {
+    const known = compactionOf(store, feed);
+    if (known === undefined || dueMsOf(known) > timeMs) continue;
+    const garbageBytes = known.next === undefined ? 0 : known.garbageBytes;
+    const next = compactPages(store, feed, known.next ?? pagePrefix(feed), pagesMax);
+    if (next === undefined && garbageBytes === 0) store.delete(compactionKey(feed));
+    else
+      store.set(compactionKey(feed), {
+        garbageBytes,
+        dueMs: known.dueMs,
+        next,
+      } satisfies Compaction);
+  }
+}
+
+/** Returns the key of the next page, if there is one. */
+function compactPages(
+  store: KeyValues,
+  feed: Feed,
+  from: string,
+  pagesMax: number,
+): string | undefined {
   const members = new Members(store, feed);
-  let key = pageFrom(store, feed, store.get<string>(compactionKey(feed)) ?? '');
-  for (let left = pagesMax; key !== undefined; key = pageFrom(store, feed, `${key}\0`)) {
-    if (left === 0) return store.set(compactionKey(feed), key);
-    left -= 1;
+  let key = pageFrom(store, feed, from);
+  for (let left = pagesMax; key !== undefined && left > 0; left -= 1) {
     const page = pageAt(store, key);
-    const kept: Buffer[] = [];
-    for (let at = 0; at < page.length; at += entryBytes)
-      if (members.of(entryAt(page, at))) kept.push(page.subarray(at, at + entryBytes));
-    store.delete(key);
-    if (kept.length > 0) storePage(store, feed, key, ownedCopy(Buffer.concat(kept)));
+    const entries = entriesIn(page);
+    const kept = entries.filter((entry) => members.has(entry));
+    const rest =
+      kept.length === entries.length ? page : ownedCopy(Buffer.concat(kept.map(bytesOf)));
+    if (rest.length === 0 || joinPage(store, feed, key, rest)) store.delete(key);
+    else if (rest !== page) rawOf(store).adopt(key, rest);
+    key = pageFrom(store, feed, `${key}\0`);
   }
-  store.delete(compactionKey(feed));
-  beginIfDue(store, feed);
+  return key;
 }

@@ -1,59 +1,37 @@
 /**
- * The index of a feed: one entry per append, in commit order. A page is a sequence of entries, and the entries of one command
- * are in one page. Its key has an id that no entry of the page is below, and every entry of the previous page is. All numbers
- * are little-endian.
+ * The index of a feed: one entry per append, in commit order, divided into pages. The key of a page has a place that no entry of
+ * the page is before, and every entry of the previous page is.
  *
- * | bytes | field                                                    |
- * | ----- | -------------------------------------------------------- |
- * | 8     | id of the command, as a double                           |
- * | 8     | its time in milliseconds, as a double                    |
- * | 8     | id of the stream, as a double                            |
- * | 8     | position of the append in the stream, as a double        |
- * | 4     | length of the append                                     |
- * | 4     | number of the append among those of the command, from 1  |
+ * The entry of a small append has a copy of its data, so a replay reads the pages in order and no stream. Looking up each
+ * append in its stream takes six times as long.
  */
 import type { KeyValues } from '../../machine/store/key-values.js';
 import { rawOf } from '../../machine/store/key-values.js';
+import type { NewEntry, StoredEntry } from './feed-entries.js';
+import { encodeEntries, entryHeadBytes, pathOf } from './feed-entries.js';
+import type { IndexPlace } from './feed-positions.js';
+import { indexDigits } from './feed-positions.js';
 import type { Feed } from './feeds.js';
-import { feedChange, feedsCovering, memberPath, memberPrefix } from './feeds.js';
+import { feedChange, feedsCovering, intactKey, memberKey } from './feeds.js';
+import { isTiered } from './packing.js';
 import type { StreamRecord } from './stream-record.js';
-import { dataPrefix, padded, streamAt } from './stream-record.js';
+import { dataPrefix, isJson, offsetIdAt, streamAt } from './stream-record.js';
 
-export const entryBytes = 40;
+/** A page is longer only if a single entry is. Adding to the last page copies it. */
+export const indexPageBytes = 16 * 2 ** 10;
 
-/** The entries of a command join the last page up to this size, because that copies the page. */
-export const joinedEntriesMax = 100;
-
-export interface IndexEntry {
-  readonly command: number;
-  readonly timeMs: number;
-  readonly stream: number;
-  readonly position: number;
-  readonly length: number;
-  readonly number: number;
-}
+/** The longest append that is copied. With tiering none is, because the index is not tiered. */
+const copiedBytesMax = 2048;
 
 export const pagePrefix = (feed: Feed): string => `${dataPrefix(feed.id)}p/`;
-export const pageKey = (feed: Feed, command: number): string => pagePrefix(feed) + padded(command);
+export const pageKey = (feed: Feed, place: IndexPlace): string =>
+  pagePrefix(feed) + indexDigits(place);
 
-export function entryAt(page: Buffer, at: number): IndexEntry {
-  return {
-    command: page.readDoubleLE(at),
-    timeMs: page.readDoubleLE(at + 8),
-    stream: page.readDoubleLE(at + 16),
-    position: page.readDoubleLE(at + 24),
-    length: page.readUInt32LE(at + 32),
-    number: page.readUInt32LE(at + 36),
-  };
-}
+/** It is above the key of every page, because a colon sorts after all digits. */
+export const pagesEnd = (feed: Feed): string => `${pagePrefix(feed)}:`;
 
-/** The key of the last page before `key`, or of the last of all. */
-export function pageBefore(
-  store: KeyValues,
-  feed: Feed,
-  // A colon sorts after all digits.
-  key = `${pagePrefix(feed)}:`,
-): string | undefined {
+/** The key of the last page before `key`. */
+export function pageBefore(store: KeyValues, feed: Feed, key: string): string | undefined {
   const found = rawOf(store).keyBefore(key);
   return found?.startsWith(pagePrefix(feed)) ? found : undefined;
 }
@@ -69,45 +47,44 @@ export function pageAt(store: KeyValues, key: string): Buffer {
   return rawOf(store).borrow(key) ?? Buffer.alloc(0);
 }
 
-/** Adds entries to the page before `key` if they fit there, and otherwise stores them under `key`. */
-export function storePage(store: KeyValues, feed: Feed, key: string, entries: Buffer): void {
+/** Adds entries to the page before `key`. Returns false if they do not fit there. */
+export function joinPage(store: KeyValues, feed: Feed, key: string, entries: Buffer): boolean {
   const previousKey = pageBefore(store, feed, key);
-  const previous = previousKey === undefined ? undefined : pageAt(store, previousKey);
-  const length = (previous?.length ?? Infinity) + entries.length;
-  if (previousKey === undefined || length > joinedEntriesMax * entryBytes)
-    return rawOf(store).adopt(key, entries);
-  const joined = Buffer.allocUnsafeSlow(length);
-  entries.copy(joined, previous?.copy(joined));
+  if (previousKey === undefined) return false;
+  const previous = pageAt(store, previousKey);
+  if (previous.length + entries.length > indexPageBytes) return false;
+  const joined = Buffer.allocUnsafeSlow(previous.length + entries.length);
+  entries.copy(joined, previous.copy(joined));
   rawOf(store).adopt(previousKey, joined);
+  return true;
 }
 
-export interface Member {
-  readonly path: string;
-  readonly stream: StreamRecord;
-}
-
-/** Finds the streams of index entries, each once. It is valid until the store changes. */
+/** Finds what has become of the streams of index entries, each once. It is valid until the store changes. */
 export class Members {
   readonly #store: KeyValues;
   readonly #feed: Feed;
-  readonly #found = new Map<number, Member | null>();
+  readonly #starts = new Map<number, number>();
 
   constructor(store: KeyValues, feed: Feed) {
     this.#store = store;
     this.#feed = feed;
   }
 
-  /** Undefined if the append has been deleted, trimmed or has expired. */
-  of({ stream: id, position, length }: IndexEntry): Member | undefined {
-    let member = this.#found.get(id);
-    if (member === undefined) this.#found.set(id, (member = this.#find(id)));
-    return member !== null && member.stream.start < position + length ? member : undefined;
+  /** The first position that the entry's stream still has. Infinity if it has been deleted, or has expired. */
+  startOf(entry: StoredEntry): number {
+    let start = this.#starts.get(entry.stream);
+    if (start === undefined) this.#starts.set(entry.stream, (start = this.#find(entry)));
+    return start;
   }
 
-  #find(id: number): Member | null {
-    const path = memberPath(this.#store, this.#feed, id);
-    const stream = path === undefined ? undefined : streamAt(this.#store, path);
-    return path !== undefined && stream?.id === id && !stream.isGone ? { path, stream } : null;
+  has(entry: StoredEntry): boolean {
+    return this.startOf(entry) < entry.end;
+  }
+
+  #find(entry: StoredEntry): number {
+    if (this.#store.has(intactKey(this.#feed, entry.stream))) return 0;
+    const stream = streamAt(this.#store, pathOf(entry));
+    return stream?.id === entry.stream && !stream.isGone ? stream.start : Infinity;
   }
 }
 
@@ -115,39 +92,68 @@ export class Members {
 export class FeedWriter {
   readonly #store: KeyValues;
   readonly #feeds: readonly Feed[];
-  /** The stream, position and length of each append, in a flat list. */
-  readonly #appends = new Map<Feed, number[]>();
+  readonly #command: number;
+  readonly #timeMs: number;
+  readonly #entries = new Map<Feed, NewEntry[]>();
+  /** The pages that `save` has added. */
+  addedPages = 0;
+  #copiedBytesMax: number | undefined;
 
-  constructor(store: KeyValues, feeds: readonly Feed[]) {
+  constructor(store: KeyValues, feeds: readonly Feed[], command: number, timeMs: number) {
     this.#store = store;
     this.#feeds = feeds;
+    this.#command = command;
+    this.#timeMs = timeMs;
   }
 
-  /** `isFirst` is true if the stream has no earlier append of its own. */
-  add(path: string, id: number, position: number, length: number, isFirst: boolean): void {
+  /** `stream` ends with the append, and has not been trimmed by its command yet. */
+  add(path: string, stream: StreamRecord, bytes: Buffer): void {
     const store = this.#store;
+    const { id, tail } = stream;
+    const position = tail - bytes.length;
     for (const feed of feedsCovering(this.#feeds, path)) {
-      if (isFirst || (id < feed.id && memberPath(store, feed, id) === undefined))
-        store.set(memberPrefix(feed, id) + path, position);
-      const appends = this.#appends.get(feed);
-      if (appends === undefined) this.#appends.set(feed, [id, position, length]);
-      else appends.push(id, position, length);
+      const isFirst = position === (stream.source?.cut ?? 0);
+      if (isFirst || (id < feed.id && memberKey(store, feed, id) === undefined))
+        store.set(intactKey(feed, id), position);
+      const entries = this.#entries.get(feed) ?? [];
+      if (entries.length === 0) this.#entries.set(feed, entries);
+      this.#copiedBytesMax ??= isTiered(store) ? 0 : copiedBytesMax;
+      entries.push({
+        command: this.#command,
+        timeMs: this.#timeMs,
+        stream: id,
+        offsetId: offsetIdAt(stream, tail),
+        end: tail,
+        length: bytes.length,
+        number: entries.length + 1,
+        isJson: isJson(stream.contentType),
+        path,
+        data: bytes.length <= this.#copiedBytesMax ? bytes : undefined,
+      });
     }
   }
 
-  save(command: number, timeMs: number, changed: string[]): void {
-    for (const [feed, appends] of this.#appends) {
-      const entries = Buffer.allocUnsafeSlow((appends.length / 3) * entryBytes);
-      for (let at = 0, i = 0; i < appends.length; at += entryBytes, i += 3) {
-        entries.writeDoubleLE(command, at);
-        entries.writeDoubleLE(timeMs, at + 8);
-        entries.writeDoubleLE(appends[i] ?? 0, at + 16);
-        entries.writeDoubleLE(appends[i + 1] ?? 0, at + 24);
-        entries.writeUInt32LE(appends[i + 2] ?? 0, at + 32);
-        entries.writeUInt32LE(1 + i / 3, at + 36);
+  save(changed: string[]): void {
+    for (const [feed, entries] of this.#entries) {
+      let [first, bytes] = [0, 0];
+      for (const [index, { path, data }] of entries.entries()) {
+        const size = entryHeadBytes + path.length + (data?.length ?? 0);
+        if (bytes > 0 && bytes + size > indexPageBytes) {
+          this.#savePage(feed, entries.slice(first, index), first);
+          [first, bytes] = [index, 0];
+        }
+        bytes += size;
       }
-      storePage(this.#store, feed, pageKey(feed, command), entries);
+      this.#savePage(feed, entries.slice(first), first);
       changed.push(feedChange(feed.prefix));
     }
+  }
+
+  #savePage(feed: Feed, entries: readonly NewEntry[], skipped: number): void {
+    const key = pageKey(feed, { command: this.#command, number: skipped + 1 });
+    const page = encodeEntries(entries);
+    if (skipped === 0 && joinPage(this.#store, feed, key, page)) return;
+    rawOf(this.#store).adopt(key, page);
+    this.addedPages += 1;
   }
 }

@@ -34,6 +34,11 @@ export const indexStart = (feed: Feed): IndexPlace => ({ command: feed.id, numbe
 
 const pattern = /^(?:0((?:[1-9a-f][\da-f]){0,1024})0(\d{16})|1(\d{16})(\d{6}))[\da-f]{8}$/;
 
+/** They sort like the places. */
+export function indexDigits({ command, number }: IndexPlace): string {
+  return padded(command) + String(number).padStart(6, '0');
+}
+
 export function isPosition(text: unknown): boolean {
   return typeof text === 'string' && pattern.test(text);
 }
@@ -63,8 +68,7 @@ export class FeedPositions {
       const path = Buffer.from(place.path).toString('hex');
       return `0${path}0${padded(place.end)}${this.#checksum(this.#feed.id)}`;
     }
-    const { command, number } = place;
-    return `1${padded(command)}${String(number).padStart(6, '0')}${this.#checksum(command)}`;
+    return `1${indexDigits(place)}${this.#checksum(place.command)}`;
   }
 
   /** Undefined for a position of another feed, or of a command that this history lacks. */

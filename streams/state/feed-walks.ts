@@ -5,23 +5,16 @@
 import type { KeyValues } from '../../machine/store/key-values.js';
 import type { StreamData } from './chunks.js';
 import { chunksBackward, chunksBetween } from './chunks.js';
-import type { IndexEntry, Member } from './feed-index.js';
-import {
-  entryAt,
-  entryBytes,
-  Members,
-  pageAt,
-  pageBefore,
-  pageFrom,
-  pageKey,
-} from './feed-index.js';
+import type { NewEntry, StoredEntry } from './feed-entries.js';
+import { entriesIn, hasData, pathOf } from './feed-entries.js';
+import { Members, pageAt, pageBefore, pageFrom, pageKey, pagesEnd } from './feed-index.js';
 import type { EarlierPlace, IndexPlace, Place } from './feed-positions.js';
 import { feedStart, indexStart, isAfter } from './feed-positions.js';
 import type { Feed } from './feeds.js';
-import { memberPrefix } from './feeds.js';
+import { memberKey } from './feeds.js';
 import { covers, spellingStarts } from './groups.js';
 import type { StreamRecord } from './stream-record.js';
-import { streamKey } from './stream-record.js';
+import { isJson, offsetIdAt, streamKey } from './stream-record.js';
 
 export interface Walk {
   readonly store: KeyValues;
@@ -29,41 +22,71 @@ export interface Walk {
   readonly feed: Feed;
 }
 
-/** What remains of an append: a trim can divide one that is not JSON. */
-export interface FeedAppend {
-  readonly member: Member;
-  readonly from: number;
-  readonly to: number;
-  readonly timeMs: number;
+export interface Visit {
+  readonly place: Place;
+  /** False if the visit has read a stream. */
+  readonly isQuick: boolean;
 }
 
-/** Yields the place after each append. */
-export function* walkForward(
-  walk: Walk,
-  after: Place,
-): Generator<{ readonly place: Place; readonly append?: FeedAppend | undefined }, void> {
-  const { store, data, feed } = walk;
+export interface ForwardVisit extends Visit {
+  /** The append before the place, if it exists. Only a stored entry has its data. */
+  readonly entry?: StoredEntry | NewEntry | undefined;
+}
+
+interface Member {
+  readonly path: string;
+  readonly stream: StreamRecord;
+}
+
+/** Yields the place after each append. A trim can divide one that is not JSON, and the entry then describes its remainder. */
+export function* walkForward(walk: Walk, after: Place): Generator<ForwardVisit, void> {
+  const { store, feed } = walk;
   if ('path' in after) {
-    for (const member of earlierStreams(walk, after, false)) {
-      const { path, stream } = member;
-      const [first, last] = earlierRange(walk, member);
-      let from = path === after.path ? Math.max(first, after.end) : first;
-      if (from >= last) yield { place: { path, end: Number.MAX_SAFE_INTEGER } };
-      for (const { ends } of chunksBetween(data, stream.id, from, last)) {
-        for (const to of ends.filter((end) => end > from && end <= last)) {
-          yield { place: { path, end: to }, append: { member, from, to, timeMs: feed.timeMs } };
-          from = to;
-        }
-      }
-    }
-    yield { place: indexStart(feed) };
+    for (const member of earlierStreams(walk, after, false))
+      yield* earlierAppends(walk, member, after);
+    yield { place: indexStart(feed), isQuick: true };
   }
   const members = new Members(store, feed);
   for (const entry of entriesAfter(walk, 'path' in after ? indexStart(feed) : after)) {
-    const member = members.of(entry);
-    const { position, length, timeMs } = entry;
-    const from = Math.max(position, member?.stream.start ?? 0);
-    yield { place: entry, append: member && { member, from, to: position + length, timeMs } };
+    const start = members.startOf(entry);
+    const length = Math.min(entry.length, entry.end - start);
+    if (length <= 0) yield { place: entry, isQuick: false };
+    else if (length === entry.length && hasData(entry))
+      yield { place: entry, entry, isQuick: start === 0 };
+    else
+      yield {
+        place: entry,
+        entry: { ...entry, length, path: pathOf(entry), data: undefined },
+        isQuick: false,
+      };
+  }
+}
+
+function* earlierAppends(
+  walk: Walk,
+  member: Member,
+  after: EarlierPlace,
+): Generator<ForwardVisit, void> {
+  const { path, stream } = member;
+  const [first, last] = earlierRange(walk, member);
+  let from = path === after.path ? Math.max(first, after.end) : first;
+  if (from >= last) yield { place: { path, end: Number.MAX_SAFE_INTEGER }, isQuick: false };
+  const { timeMs } = walk.feed;
+  const shared = {
+    command: 0,
+    number: 0,
+    timeMs,
+    stream: stream.id,
+    isJson: isJson(stream.contentType),
+    path,
+    data: undefined,
+  };
+  for (const { ends } of chunksBetween(walk.data, stream.id, from, last)) {
+    for (const end of ends.filter((each) => each > from && each <= last)) {
+      const entry = { ...shared, offsetId: offsetIdAt(stream, end), end, length: end - from };
+      yield { place: { path, end }, entry, isQuick: false };
+      from = end;
+    }
   }
 }
 
@@ -71,17 +94,16 @@ export function* walkForward(
 export function* walkBackward(
   walk: Walk,
   upTo: Place,
-): Generator<{ readonly place: Place; readonly isAppend: boolean }, void> {
+): Generator<Visit & { readonly isAppend: boolean }, void> {
   const { store, data, feed } = walk;
   if ('command' in upTo) {
     const members = new Members(store, feed);
-    let key = pageBefore(store, feed, pageKey(feed, upTo.command + 1));
+    let key = pageBefore(store, feed, `${pageKey(feed, upTo)}\0`);
     for (; key !== undefined; key = pageBefore(store, feed, key)) {
-      const page = pageAt(store, key);
-      for (let at = page.length - entryBytes; at >= 0; at -= entryBytes) {
-        const entry = entryAt(page, at);
+      for (const entry of entriesIn(pageAt(store, key)).reverse()) {
         if (isAfter(entry, upTo)) continue;
-        yield { place: placeBefore(entry), isAppend: members.of(entry) !== undefined };
+        const start = members.startOf(entry);
+        yield { place: placeBefore(entry), isAppend: start < entry.end, isQuick: start === 0 };
       }
     }
   }
@@ -92,25 +114,24 @@ export function* walkBackward(
     const last = path === limit?.path ? Math.min(tail, limit.end) : tail;
     for (const { ends } of chunksBackward(data, stream.id, first, last)) {
       for (const end of ends.toReversed())
-        if (end > first && end < last) yield { place: { path, end }, isAppend: true };
+        if (end > first && end < last)
+          yield { place: { path, end }, isAppend: true, isQuick: true };
     }
-    yield { place: { path, end: 0 }, isAppend: first < last };
+    yield { place: { path, end: 0 }, isAppend: first < last, isQuick: false };
   }
-  yield { place: feedStart, isAppend: false };
+  yield { place: feedStart, isAppend: false, isQuick: true };
 }
 
 /** The place after the last entry. */
 export function feedEnd({ store, feed }: Walk): IndexPlace {
-  const key = pageBefore(store, feed);
-  if (key === undefined) return indexStart(feed);
-  const page = pageAt(store, key);
-  return entryAt(page, page.length - entryBytes);
+  const key = pageBefore(store, feed, pagesEnd(feed));
+  return (key === undefined ? undefined : entriesIn(pageAt(store, key)).at(-1)) ?? indexStart(feed);
 }
 
 /** The place before the first append at or after a time. Earlier appends count as made when the feed was added. */
 export function placeSince(walk: Walk, timeMs: number): Place {
   if (timeMs <= walk.feed.timeMs) return feedStart;
-  const firstFrom = (command: number): IndexEntry | undefined =>
+  const firstFrom = (command: number): StoredEntry | undefined =>
     entriesAfter(walk, { command, number: 0 }).next().value ?? undefined;
   const end = feedEnd(walk);
   // The log's time never decreases, so the ids can be bisected.
@@ -124,20 +145,15 @@ export function placeSince(walk: Walk, timeMs: number): Place {
   return first === undefined ? end : placeBefore(first);
 }
 
-function placeBefore({ command, number }: IndexEntry): IndexPlace {
+function placeBefore({ command, number }: StoredEntry): IndexPlace {
   return { command, number: number - 1 };
 }
 
-function* entriesAfter({ store, feed }: Walk, after: IndexPlace): Generator<IndexEntry, void> {
-  const next = pageKey(feed, after.command + 1);
+function* entriesAfter({ store, feed }: Walk, after: IndexPlace): Generator<StoredEntry, void> {
+  const next = `${pageKey(feed, after)}\0`;
   let key = pageBefore(store, feed, next) ?? pageFrom(store, feed, next);
-  for (; key !== undefined; key = pageFrom(store, feed, `${key}\0`)) {
-    const page = pageAt(store, key);
-    for (let at = 0; at < page.length; at += entryBytes) {
-      const entry = entryAt(page, at);
-      if (isAfter(entry, after)) yield entry;
-    }
-  }
+  for (; key !== undefined; key = pageFrom(store, feed, `${key}\0`))
+    for (const entry of entriesIn(pageAt(store, key))) if (isAfter(entry, after)) yield entry;
 }
 
 /** The streams that the feed may cover, in the order of their paths, from that of `place` on. */
@@ -160,6 +176,7 @@ function* earlierStreams(
 /** What remains of a stream's own data from before the feed. What a fork has inherited belongs to its source. */
 function earlierRange({ store, feed }: Walk, { path, stream }: Member): [number, number] {
   if (stream.id > feed.id || stream.isGone || !covers(feed, path)) return [0, 0];
-  const tail = store.get<number>(memberPrefix(feed, stream.id) + path) ?? stream.tail;
+  const key = memberKey(store, feed, stream.id);
+  const tail = (key === undefined ? undefined : store.get<number>(key)) ?? stream.tail;
   return [Math.max(stream.start, stream.source?.cut ?? 0), tail];
 }

@@ -3,6 +3,7 @@ import type { KeyValues } from '../../machine/store/key-values.js';
 import { rawOf } from '../../machine/store/key-values.js';
 import { chunkEnd, chunkKey, chunkPrefix } from './chunks.js';
 import { removeData } from './extents.js';
+import { noteShortened } from './feeds.js';
 import { noteRemoval } from './missed-data.js';
 import { withinLimits } from './retention.js';
 import type { Range } from './shared-ranges.js';
@@ -30,6 +31,7 @@ export interface Removal {
 export function removeStream(step: Removal, path: string, stream: StreamRecord): void {
   const { store, isLimitsVersion } = step;
   noteRemoval(step, path, stream);
+  noteShortened(store, stream.id);
   // A stream from before version 4 has no `dueMs`. If it was used since, its key stays until that is due.
   if (isLimitsVersion) store.delete(dueKey(stream.dueMs ?? deadlineMs(stream), stream.id));
   if (stream.forks > 0) {
@@ -59,6 +61,7 @@ export function removeBeginning(step: Removal, stream: StreamRecord): void {
   const { store, isLimitsVersion } = step;
   const { id, start, forks } = stream;
   if (start === 0 || (forks > 0 && !isLimitsVersion)) return;
+  noteShortened(store, id);
   const from = neededFrom(store, stream);
   if (from === undefined) return;
   // Most appends to a stream at its size limit free no whole chunk.

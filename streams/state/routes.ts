@@ -5,7 +5,7 @@
 import { createHash } from 'node:crypto';
 import { canonicalName } from '../../common/stream-names.js';
 import type { KeyValues } from '../../machine/store/key-values.js';
-import { checkNoFeed, overlap } from './feeds.js';
+import { checkNoFeed, overlap } from './feed-commands.js';
 import { Rejected } from './rejected.js';
 import type { Route } from './stream-command.js';
 import { streamKey } from './stream-record.js';

@@ -184,7 +184,7 @@ function create(step: Step, command: CreateCommand): Reply {
   const { ttlSeconds, expiresMs } = hasLifetime ? wish : (source?.stream ?? {});
   const limits = isLimitsVersion ? initialLimits(store, command, contentType, source) : {};
   checkFits(limits, bytes);
-  if (bytes.length > 0) addData(step, path, id, cut, bytes, true);
+  if (bytes.length > 0) addData(step, path, id, cut, bytes);
   if (source !== undefined) {
     write(store, source.path, { ...source.stream, forks: source.stream.forks + 1 });
     inheritCheckpoint(store, source.stream.id, id, cut);
@@ -210,6 +210,7 @@ function create(step: Step, command: CreateCommand): Reply {
     ...limits,
     ...(asAppend?.sequence !== undefined && { sequence: asAppend.sequence }),
   };
+  if (bytes.length > 0) step.feeds?.add(path, record, bytes);
   if (!isLimitsVersion) scheduleExpiry(store, path, record);
   const stream = isLimitsVersion
     ? enforceLimits(step, path, scheduled(store, path, record), timeMs)
@@ -282,18 +283,9 @@ function sourceOf(store: KeyValues, command: CreateCommand, path: string): Sourc
   return { path, stream, cut: positionFor(store, stream, command) };
 }
 
-/** `isFirst` is true if the stream has no earlier append of its own. */
-function addData(
-  step: Step,
-  path: string,
-  id: number,
-  tail: number,
-  bytes: Buffer,
-  isFirst: boolean,
-): void {
+function addData(step: Step, path: string, id: number, tail: number, bytes: Buffer): void {
   appendBytes(step.store, id, tail, bytes);
   noteAppend(step, path, id, tail);
-  step.feeds?.add(path, id, tail, bytes.length, isFirst);
 }
 
 function append(step: Step, command: AppendCommand, stream: StreamRecord): Reply {
@@ -328,17 +320,17 @@ function append(step: Step, command: AppendCommand, stream: StreamRecord): Reply
   const start = positionFor(store, stream, command);
   const isTrimmed = start > stream.start;
   const next: Mutable<StreamRecord> = { ...stream };
+  next.tail += bytes.length;
   if (bytes.length > 0) {
-    const { id, tail, source } = stream;
-    addData(step, path, id, tail, bytes, tail === (source?.cut ?? 0));
+    addData(step, path, stream.id, stream.tail, bytes);
     // The lost history may have had other data at the following positions.
     if (offsetIdAt(stream, Infinity) < step.restoredId)
-      next.restores = [...(stream.restores ?? []), [tail, step.id]];
+      next.restores = [...(stream.restores ?? []), [stream.tail, step.id]];
+    step.feeds?.add(path, next, bytes);
   }
   if (producer !== undefined) next.producers = recordRequest(store, stream, producer, timeMs);
   next.start = start;
   next.usedMs = timeMs;
-  next.tail += bytes.length;
   next.isClosed ||= closes;
   if (closes && producer !== undefined) next.closedBy = producer;
   if (sequence !== undefined) next.sequence = sequence;

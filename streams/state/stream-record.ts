@@ -15,7 +15,7 @@
  * | `reducers`                 | the prefixes that have a reducer                          |
  * | `routes`                   | the sharded prefixes and their logs (routes.ts)           |
  * | `groups`, `groups-deleted` | consumer groups (groups.ts)                               |
- * | `feeds`, `compact/FEED`    | feeds (feeds.ts)                                          |
+ * | `feeds`                    | feeds (feeds.ts)                                          |
  * | `lineages`                 | the restores, and the ids after each (lineages.ts)        |
  * | `outages`                  | the time without a leader (outages.ts)                    |
  * | `tiering`                  | true once tiering is enabled                              |

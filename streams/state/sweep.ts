@@ -14,8 +14,8 @@ import {
   isChunkKey,
 } from './chunks.js';
 import { removeData } from './extents.js';
-import { noteSwept } from './feed-compaction.js';
-import { compactionPrefix } from './feeds.js';
+import { nextCompactionMs, noteSwept } from './feed-compaction.js';
+import { entryHeadBytes } from './feed-entries.js';
 import type { WorkItem } from './work-items.js';
 import { itemPrefix } from './work-items.js';
 import { trimAcknowledged } from './progress.js';
@@ -57,16 +57,18 @@ interface SweepStep extends Removal {
 interface Budget {
   keys: number;
   bytes: number;
-  /** The appends that have been removed from the current stream. */
-  appends: number;
+  /** About what the removed appends of the current stream take in the index of a feed. */
+  indexedBytes: number;
 }
 
 /** The log time from which a command has something to sweep: 0 if it has now, Infinity if never. */
 export function nextSweepMs(store: KeyValues): number {
-  if ((rawOf(store).firstKey(oldPrefix) ?? rawOf(store).firstKey(compactionPrefix)) !== undefined)
-    return 0;
+  if (rawOf(store).firstKey(oldPrefix) !== undefined) return 0;
   const key = rawOf(store).firstKey(duePrefix);
-  return key === undefined ? Infinity : Number(key.split('/')[1]);
+  return Math.min(
+    key === undefined ? Infinity : Number(key.split('/')[1]),
+    nextCompactionMs(store),
+  );
 }
 
 /** Precedes the work of a command. */
@@ -86,7 +88,7 @@ export function sweepBefore(step: SweepStep, isSweepCommand: boolean): void {
 export function sweepAfter(step: SweepStep, addedBytes: number): boolean {
   if (!step.isLimitsVersion) return false;
   const { store } = step;
-  const budget = { keys: removedMax, bytes: removedBytesMax + 2 * addedBytes, appends: 0 };
+  const budget = { keys: removedMax, bytes: removedBytesMax + 2 * addedBytes, indexedBytes: 0 };
   while (!isSpent(budget)) {
     const key = rawOf(store).firstKey(oldPrefix);
     if (key === undefined) break;
@@ -95,8 +97,8 @@ export function sweepAfter(step: SweepStep, addedBytes: number): boolean {
     const isDone =
       end === null ? removeEverything(step, id, budget) : removeTrimmed(store, id, end, budget);
     if (isDone) store.delete(key);
-    noteSwept(store, id, budget.appends, isDone && end === null);
-    budget.appends = 0;
+    noteSwept(step, id, budget.indexedBytes, isDone && end === null);
+    budget.indexedBytes = 0;
     budget.keys -= 1;
   }
   return budget.keys < removedMax;
@@ -111,7 +113,8 @@ function removeKey(store: KeyValues, key: string, budget: Budget): void {
   // Not the length of a decoded value, which differs between replicas.
   const value = rawOf(store).borrow(key);
   budget.bytes -= value?.length ?? 0;
-  if (value !== undefined && isChunkKey(key)) budget.appends += appendsInChunk(value);
+  if (value !== undefined && isChunkKey(key))
+    budget.indexedBytes += value.length + entryHeadBytes * appendsInChunk(value);
   removeData(store, key);
 }
 

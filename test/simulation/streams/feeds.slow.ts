@@ -5,7 +5,7 @@ import { internal } from '../../../client/internal.js';
 import type { Feed, FeedEntry, FeedReadOptions } from '../../../index.js';
 import { Streams } from '../../../index.js';
 import { appendsInChunk } from '../../../streams/state/chunks.js';
-import { entryBytes, joinedEntriesMax } from '../../../streams/state/feed-index.js';
+import { entriesIn } from '../../../streams/state/feed-entries.js';
 import { backUp, restore, startAlone } from '../../../testing/disaster-recovery.js';
 import { MemoryDisk } from '../../../testing/memory-disk.js';
 import type { Dice } from '../../../testing/seeded-random.js';
@@ -358,11 +358,11 @@ function checkIndexSize(streams: Streams, run: Run): void {
   const { store } = gatewayOf(streams);
   let [indexed, stored] = [0, 0];
   for (const [key, value] of store.entries<Buffer>({ prefix: 'data/' })) {
-    if (/^data\/\d+\/p\//.test(key)) indexed += value.length / entryBytes;
+    if (/^data\/\d+\/p\//.test(key)) indexed += entriesIn(value).length;
     if (/^data\/\d+\/@/.test(key)) stored += appendsInChunk(value);
   }
   assert.ok(indexed >= run.expected.filter(({ isEarlier }) => !isEarlier).length);
-  assert.ok(indexed <= 2 * stored + joinedEntriesMax, `${indexed} entries for ${stored} appends`);
+  assert.ok(indexed <= stored, `${indexed} entries for ${stored} appends`);
 }
 
 t.test('a feed equals an array, and no saved position or offset skips anything', async (t) => {

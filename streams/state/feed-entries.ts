@@ -1,0 +1,114 @@
+/**
+ * The entries of a feed, as its index stores them and as readers receive them. All numbers are little-endian.
+ *
+ * | bytes | field                                                               |
+ * | ----- | ------------------------------------------------------------------- |
+ * | 8     | id of the command, as a double; 0 for an append from before the feed |
+ * | 8     | time of the command in milliseconds, as a double                    |
+ * | 8     | id of the stream, as a double                                       |
+ * | 8     | id in the offset after the append, as a double                      |
+ * | 8     | position after the append, as a double                              |
+ * | 4     | length of the append                                                |
+ * | 4     | number of the append among those of the command, from 1             |
+ * | 4     | length of the path                                                  |
+ * | 1     | flags: 1 if the stream is JSON, 2 if the entry has the data         |
+ * | n     | the path                                                            |
+ * | m     | the data, if it has it                                              |
+ */
+
+export const entryHeadBytes = 53;
+
+const [jsonFlag, dataFlag] = [1, 2];
+
+export interface EntryFields {
+  readonly command: number;
+  readonly timeMs: number;
+  readonly stream: number;
+  readonly offsetId: number;
+  readonly end: number;
+  readonly length: number;
+  readonly number: number;
+  readonly isJson: boolean;
+}
+
+export interface NewEntry extends EntryFields {
+  readonly path: string;
+  readonly data: Buffer | undefined;
+}
+
+/** An entry within a page, which must not be modified. */
+export interface StoredEntry extends EntryFields {
+  readonly page: Buffer;
+  readonly at: number;
+  readonly dataAt: number;
+  /** Where the next entry begins. */
+  readonly nextAt: number;
+}
+
+export function encodeEntries(entries: readonly NewEntry[]): Buffer {
+  let bytes = 0;
+  for (const { path, data } of entries)
+    bytes += entryHeadBytes + Buffer.byteLength(path) + (data?.length ?? 0);
+  const page = Buffer.allocUnsafeSlow(bytes);
+  const view = viewOf(page);
+  let at = 0;
+  for (const entry of entries) {
+    const { data } = entry;
+    const pathBytes = page.write(entry.path, at + entryHeadBytes);
+    view.setFloat64(at, entry.command, true);
+    view.setFloat64(at + 8, entry.timeMs, true);
+    view.setFloat64(at + 16, entry.stream, true);
+    view.setFloat64(at + 24, entry.offsetId, true);
+    view.setFloat64(at + 32, entry.end, true);
+    view.setUint32(at + 40, entry.length, true);
+    view.setUint32(at + 44, entry.number, true);
+    view.setUint32(at + 48, pathBytes, true);
+    view.setUint8(at + 52, (entry.isJson ? jsonFlag : 0) | (data === undefined ? 0 : dataFlag));
+    at += entryHeadBytes + pathBytes;
+    if (data !== undefined) page.set(data, at);
+    at += data?.length ?? 0;
+  }
+  return page;
+}
+
+export function entriesIn(page: Buffer): StoredEntry[] {
+  const view = viewOf(page);
+  const entries: StoredEntry[] = [];
+  for (let at = 0; at < page.length;) {
+    const [length, flags] = [view.getUint32(at + 40, true), view.getUint8(at + 52)];
+    const dataAt = at + entryHeadBytes + view.getUint32(at + 48, true);
+    const nextAt = dataAt + ((flags & dataFlag) === 0 ? 0 : length);
+    entries.push({
+      command: view.getFloat64(at, true),
+      timeMs: view.getFloat64(at + 8, true),
+      stream: view.getFloat64(at + 16, true),
+      offsetId: view.getFloat64(at + 24, true),
+      end: view.getFloat64(at + 32, true),
+      length,
+      number: view.getUint32(at + 44, true),
+      isJson: (flags & jsonFlag) !== 0,
+      page,
+      at,
+      dataAt,
+      nextAt,
+    });
+    at = nextAt;
+  }
+  return entries;
+}
+
+export function pathOf({ page, at, dataAt }: StoredEntry): string {
+  return page.toString('utf8', at + entryHeadBytes, dataAt);
+}
+
+export function hasData({ dataAt, nextAt }: StoredEntry): boolean {
+  return nextAt > dataAt;
+}
+
+export function bytesOf({ page, at, nextAt }: StoredEntry): Buffer {
+  return page.subarray(at, nextAt);
+}
+
+function viewOf(page: Buffer): DataView {
+  return new DataView(page.buffer, page.byteOffset, page.length);
+}
