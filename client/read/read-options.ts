@@ -46,12 +46,14 @@ export interface ReadOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
+export const sinceType = {
+  what: "a valid Date, milliseconds since 1970, an ISO 8601 date or an age such as '10m'",
+  accepts: (value: unknown): boolean => Number.isFinite(timeOf(value, 0)),
+};
+
 export const readOptionTypes: OptionTypes<ReadOptions> = {
   from: optionTypes.position,
-  since: {
-    what: "a valid Date, milliseconds since 1970, an ISO 8601 date or an age such as '10m'",
-    accepts: (value) => Number.isFinite(timeOf(value, 0)),
-  },
+  since: sinceType,
   last: optionTypes.limit,
   lineage: { ...optionTypes.offset, code: 'INVALID_ARGUMENT' },
   to: optionTypes.endOffset,
@@ -82,7 +84,7 @@ export function checkReadOptions(options: ReadOptions): void {
 
 export function checkOneStart(
   call: string,
-  options: Pick<ReadOptions, 'from' | 'since' | 'last'>,
+  options: Partial<Record<'from' | 'since' | 'last', unknown>>,
 ): void {
   const starts = (['from', 'since', 'last'] as const).filter((name) => options[name] !== undefined);
   if (starts.length <= 1) return;

@@ -8,6 +8,7 @@ import { inheritCheckpoint } from './checkpoints.js';
 import { appendBytes } from './chunks.js';
 import { positionFor } from './command-positions.js';
 import { ColdData } from './extents.js';
+import type { FeedWriter } from './feed-index.js';
 import { noteAppend } from './work-items.js';
 import { messagesIn } from './json-messages.js';
 import { extendedEndMs, outagesMs } from './outages.js';
@@ -38,6 +39,7 @@ import {
   activeStreamAt,
   isJson,
   mediaType,
+  offsetIdAt,
   offsetToken,
   streamAt,
   streamKey,
@@ -58,6 +60,10 @@ export interface Step extends Removal {
   readonly bytes: Buffer;
   /** Receives what `Applied.changed` reports. */
   readonly changed: string[];
+  /** See lineages.ts. */
+  readonly restoredId: number;
+  /** Undefined if there is no feed. */
+  readonly feeds: FeedWriter | undefined;
 }
 
 const unresolved: Reply = {
@@ -158,10 +164,15 @@ function create(step: Step, command: CreateCommand): Reply {
     contentType: wanted,
     isClosed,
     leaseMs,
+    asAppend,
     ...wish
   } = command;
   if (isLimitsVersion) checkLimits(command);
   const found = streamAt(store, path);
+  if (found?.isGone === false && asAppend !== undefined) {
+    const message = 'the stream already exists; read it, and pass its nextOffset as expect';
+    throw new Rejected('CONDITION_FAILED', message, { stream: found });
+  }
   if (found !== undefined) return createAgain(found, command, isLimitsVersion);
   const source = wish.source === undefined ? undefined : sourceOf(store, command, wish.source);
   const contentType = wanted ?? source?.stream.contentType ?? contentTypeDefault;
@@ -197,7 +208,9 @@ function create(step: Step, command: CreateCommand): Reply {
     producers: 0,
     ...(leaseMs !== undefined && leaseUntil(store, timeMs + leaseMs)),
     ...limits,
+    ...(asAppend?.sequence !== undefined && { sequence: asAppend.sequence }),
   };
+  if (bytes.length > 0) step.feeds?.add(path, record, bytes);
   if (!isLimitsVersion) scheduleExpiry(store, path, record);
   const stream = isLimitsVersion
     ? enforceLimits(step, path, scheduled(store, path, record), timeMs)
@@ -305,13 +318,19 @@ function append(step: Step, command: AppendCommand, stream: StreamRecord): Reply
   }
   checkFits(stream, bytes);
   const start = positionFor(store, stream, command);
-  if (bytes.length > 0) addData(step, path, stream.id, stream.tail, bytes);
   const isTrimmed = start > stream.start;
   const next: Mutable<StreamRecord> = { ...stream };
+  next.tail += bytes.length;
+  if (bytes.length > 0) {
+    addData(step, path, stream.id, stream.tail, bytes);
+    // The lost history may have had other data at the following positions.
+    if (offsetIdAt(stream, Infinity) < step.restoredId)
+      next.restores = [...(stream.restores ?? []), [stream.tail, step.id]];
+    step.feeds?.add(path, next, bytes);
+  }
   if (producer !== undefined) next.producers = recordRequest(store, stream, producer, timeMs);
   next.start = start;
   next.usedMs = timeMs;
-  next.tail += bytes.length;
   next.isClosed ||= closes;
   if (closes && producer !== undefined) next.closedBy = producer;
   if (sequence !== undefined) next.sequence = sequence;

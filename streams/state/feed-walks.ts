@@ -1,0 +1,182 @@
+/**
+ * Walks through a feed in either direction: the appends from before the feed, stream by stream, and then the index. A walk also
+ * yields the places that it skips, so that its caller can bound the work and resume. It is valid until the store changes.
+ */
+import type { KeyValues } from '../../machine/store/key-values.js';
+import type { StreamData } from './chunks.js';
+import { chunksBackward, chunksBetween } from './chunks.js';
+import type { NewEntry, StoredEntry } from './feed-entries.js';
+import { entriesIn, hasData, pathOf } from './feed-entries.js';
+import { Members, pageAt, pageBefore, pageFrom, pageKey, pagesEnd } from './feed-index.js';
+import type { EarlierPlace, IndexPlace, Place } from './feed-positions.js';
+import { feedStart, indexStart, isAfter } from './feed-positions.js';
+import type { Feed } from './feeds.js';
+import { memberKey } from './feeds.js';
+import { covers, spellingStarts } from './groups.js';
+import type { StreamRecord } from './stream-record.js';
+import { isJson, offsetIdAt, streamKey } from './stream-record.js';
+
+export interface Walk {
+  readonly store: KeyValues;
+  readonly data: StreamData;
+  readonly feed: Feed;
+}
+
+export interface Visit {
+  readonly place: Place;
+  /** False if the visit has read a stream. */
+  readonly isQuick: boolean;
+}
+
+export interface ForwardVisit extends Visit {
+  /** The append before the place, if it exists. Only a stored entry has its data. */
+  readonly entry?: StoredEntry | NewEntry | undefined;
+}
+
+interface Member {
+  readonly path: string;
+  readonly stream: StreamRecord;
+}
+
+/** Yields the place after each append. A trim can divide one that is not JSON, and the entry then describes its remainder. */
+export function* walkForward(walk: Walk, after: Place): Generator<ForwardVisit, void> {
+  const { store, feed } = walk;
+  if ('path' in after) {
+    for (const member of earlierStreams(walk, after, false))
+      yield* earlierAppends(walk, member, after);
+    yield { place: indexStart(feed), isQuick: true };
+  }
+  const members = new Members(store, feed);
+  for (const entry of entriesAfter(walk, 'path' in after ? indexStart(feed) : after)) {
+    const start = members.startOf(entry);
+    const length = Math.min(entry.length, entry.end - start);
+    if (length <= 0) yield { place: entry, isQuick: false };
+    else if (length === entry.length && hasData(entry))
+      yield { place: entry, entry, isQuick: start === 0 };
+    else
+      yield {
+        place: entry,
+        entry: { ...entry, length, path: pathOf(entry), data: undefined },
+        isQuick: false,
+      };
+  }
+}
+
+function* earlierAppends(
+  walk: Walk,
+  member: Member,
+  after: EarlierPlace,
+): Generator<ForwardVisit, void> {
+  const { path, stream } = member;
+  const [first, last] = earlierRange(walk, member);
+  let from = path === after.path ? Math.max(first, after.end) : first;
+  if (from >= last) yield { place: { path, end: Number.MAX_SAFE_INTEGER }, isQuick: false };
+  const { timeMs } = walk.feed;
+  const shared = {
+    command: 0,
+    number: 0,
+    timeMs,
+    stream: stream.id,
+    isJson: isJson(stream.contentType),
+    path,
+    data: undefined,
+  };
+  for (const { ends } of chunksBetween(walk.data, stream.id, from, last)) {
+    for (const end of ends.filter((each) => each > from && each <= last)) {
+      const entry = { ...shared, offsetId: offsetIdAt(stream, end), end, length: end - from };
+      yield { place: { path, end }, entry, isQuick: false };
+      from = end;
+    }
+  }
+}
+
+/** Yields the place before each append, and the start of the feed in the end. */
+export function* walkBackward(
+  walk: Walk,
+  upTo: Place,
+): Generator<Visit & { readonly isAppend: boolean }, void> {
+  const { store, data, feed } = walk;
+  if ('command' in upTo) {
+    const members = new Members(store, feed);
+    let key = pageBefore(store, feed, `${pageKey(feed, upTo)}\0`);
+    for (; key !== undefined; key = pageBefore(store, feed, key)) {
+      for (const entry of entriesIn(pageAt(store, key)).reverse()) {
+        if (isAfter(entry, upTo)) continue;
+        const start = members.startOf(entry);
+        yield { place: placeBefore(entry), isAppend: start < entry.end, isQuick: start === 0 };
+      }
+    }
+  }
+  const limit = 'path' in upTo ? upTo : undefined;
+  for (const member of earlierStreams(walk, limit, true)) {
+    const { path, stream } = member;
+    const [first, tail] = earlierRange(walk, member);
+    const last = path === limit?.path ? Math.min(tail, limit.end) : tail;
+    for (const { ends } of chunksBackward(data, stream.id, first, last)) {
+      for (const end of ends.toReversed())
+        if (end > first && end < last)
+          yield { place: { path, end }, isAppend: true, isQuick: true };
+    }
+    yield { place: { path, end: 0 }, isAppend: first < last, isQuick: false };
+  }
+  yield { place: feedStart, isAppend: false, isQuick: true };
+}
+
+/** The place after the last entry. */
+export function feedEnd({ store, feed }: Walk): IndexPlace {
+  const key = pageBefore(store, feed, pagesEnd(feed));
+  return (key === undefined ? undefined : entriesIn(pageAt(store, key)).at(-1)) ?? indexStart(feed);
+}
+
+/** The place before the first append at or after a time. Earlier appends count as made when the feed was added. */
+export function placeSince(walk: Walk, timeMs: number): Place {
+  if (timeMs <= walk.feed.timeMs) return feedStart;
+  const firstFrom = (command: number): StoredEntry | undefined =>
+    entriesAfter(walk, { command, number: 0 }).next().value ?? undefined;
+  const end = feedEnd(walk);
+  // The log's time never decreases, so the ids can be bisected.
+  let [low, high] = [walk.feed.id, end.command + 1];
+  while (low < high) {
+    const middle = low + Math.floor((high - low) / 2);
+    if ((firstFrom(middle)?.timeMs ?? Infinity) >= timeMs) high = middle;
+    else low = middle + 1;
+  }
+  const first = firstFrom(low);
+  return first === undefined ? end : placeBefore(first);
+}
+
+function placeBefore({ command, number }: StoredEntry): IndexPlace {
+  return { command, number: number - 1 };
+}
+
+function* entriesAfter({ store, feed }: Walk, after: IndexPlace): Generator<StoredEntry, void> {
+  const next = `${pageKey(feed, after)}\0`;
+  let key = pageBefore(store, feed, next) ?? pageFrom(store, feed, next);
+  for (; key !== undefined; key = pageFrom(store, feed, `${key}\0`))
+    for (const entry of entriesIn(pageAt(store, key))) if (isAfter(entry, after)) yield entry;
+}
+
+/** The streams that the feed may cover, in the order of their paths, from that of `place` on. */
+function* earlierStreams(
+  { store, feed }: Walk,
+  place: EarlierPlace | undefined,
+  reverse: boolean,
+): Generator<Member, void> {
+  if (!feed.hasEarlier) return;
+  const starts = spellingStarts(feed.prefix);
+  const key = place && streamKey(place.path);
+  const bound = reverse ? { to: key && `${key}\0` } : { from: key };
+  for (const start of reverse ? starts.reverse() : starts) {
+    const range = { prefix: streamKey(start), reverse, ...bound };
+    for (const [found, stream] of store.entries<StreamRecord>(range))
+      yield { path: found.slice(streamKey('').length), stream };
+  }
+}
+
+/** What remains of a stream's own data from before the feed. What a fork has inherited belongs to its source. */
+function earlierRange({ store, feed }: Walk, { path, stream }: Member): [number, number] {
+  if (stream.id > feed.id || stream.isGone || !covers(feed, path)) return [0, 0];
+  const key = memberKey(store, feed, stream.id);
+  const tail = (key === undefined ? undefined : store.get<number>(key)) ?? stream.tail;
+  return [Math.max(stream.start, stream.source?.cut ?? 0), tail];
+}
