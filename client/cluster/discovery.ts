@@ -48,7 +48,7 @@ export class Discovery {
     this.#parts = parts;
     this.#seeds = seeds;
     this.#unheard = new Set(seeds);
-    this.#identity = new ClusterIdentity(clusterId);
+    this.#identity = new ClusterIdentity(clusterId, (address) => this.#wanted.has(address));
   }
 
   get state(): DiscoveryState {
@@ -137,6 +137,7 @@ export class Discovery {
     } catch (error) {
       const failure = asLogLogError(error);
       connections.failures.set(address, failure);
+      this.#identity.noteFailure(address);
       this.#parts.onFailure(address, failure, this.#state.name === 'searching' || lateMs > 0);
     } finally {
       this.#polls.delete(address);

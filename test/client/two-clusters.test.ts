@@ -1,4 +1,5 @@
 /** Addresses that lead to more than one cluster. */
+import type { Test } from 'tap';
 import t from 'tap';
 import { ClusterView } from '../../client/cluster/cluster-view.js';
 import { quiet } from '../../common/logger.js';
@@ -41,6 +42,57 @@ t.test('the fastest of two clusters is not chosen', async (t) => {
 t.test('neither is the fastest of two lineages that both have a leader', async (t) => {
   const { ready } = connecting({ lineage: 2 }, 500);
   await t.rejects(ready, { code: 'WRONG_CLUSTER', message: /serves lineage 1 .* lineage 2/ });
+});
+
+/** A client that knows three nodes, whose replies the test can then replace. */
+async function running(t: Test, leader: string) {
+  const fake = new FakeCluster(3);
+  fake.setLeader(leader);
+  const replies = new Map<string, 'down' | 'restored'>();
+  const status = async (address: string): Promise<NodeStatus> => {
+    const reply = await fake.transport.open(address).service.status({}, signal);
+    const { nodeId: id, nodes } = reply;
+    if (replies.get(id) === 'down') throw new LogLogError('UNAVAILABLE', 'connection refused');
+    if (!replies.has(id)) return reply;
+    const alone = { lineage: 2, term: 99, nodes: nodes.filter((node) => node.id === id) };
+    return { ...reply, ...alone, role: 'leader', leader: { term: 99, leader: { id, address } } };
+  };
+  const open = (address: string) => {
+    const service = { status: () => status(address) } as Partial<NodeApi> as NodeApi;
+    return { service, close: () => undefined };
+  };
+  const seeds = fake.nodes.map(({ address }) => address);
+  const view = new ClusterView({ ...fake.environment, transport: { open } }, seeds);
+  t.teardown(() => view.close(new LogLogError('CLOSED', 'done')));
+  await fake.clock.run(view.ready(signal));
+  const members = async (): Promise<string> => {
+    for (let round = 0; round < 2; round += 1) {
+      view.refresh();
+      await fake.clock.pass(100);
+    }
+    return view.members.map(({ id }) => id).join();
+  };
+  await members();
+  return { fake, replies, members };
+}
+
+t.test('a client stays in its lineage while the leader answers', async (t) => {
+  const { replies, members } = await running(t, 'n2');
+  replies.set('n1', 'restored');
+  t.equal(await members(), 'n1,n2,n3');
+  replies.set('n3', 'down');
+  t.equal(await members(), 'n1,n2,n3');
+  replies.set('n2', 'down');
+  t.equal(await members(), 'n1', 'it follows a recovery');
+});
+
+t.test('it also stays while a quorum elects a leader, but not for one leftover', async (t) => {
+  const { fake, replies, members } = await running(t, 'n1');
+  fake.setLeader(undefined);
+  replies.set('n1', 'restored');
+  t.equal(await members(), 'n1,n2,n3');
+  replies.set('n3', 'down');
+  t.equal(await members(), 'n1');
 });
 
 t.test('silent addresses that are not members are reported', async (t) => {
