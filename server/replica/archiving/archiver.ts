@@ -10,6 +10,7 @@ import type { ArchivePolicy } from './archive-policy.js';
 import { ArchiveRemoval } from './archive-removal.js';
 import { checkPacksKept } from './packs-cursor.js';
 import { shardAgeProblem } from './shard-ages.js';
+import { SharedDirectory } from './shared-directory.js';
 import { UploadSession } from './upload-session.js';
 
 /** How long a leader that shuts down waits for its last upload. */
@@ -28,6 +29,7 @@ interface Leadership {
 
 export class Archiver {
   readonly #context: ArchiveContext;
+  readonly #sharing: SharedDirectory;
   #leadership: Leadership | undefined;
   /** No unarchived batch is older than `timeMs`. `offset` is that of the batch it was read from. */
   #oldest: { offset: number | undefined; timeMs: number | undefined } = {
@@ -38,6 +40,7 @@ export class Archiver {
 
   constructor(context: ArchiveContext) {
     this.#context = context;
+    this.#sharing = new SharedDirectory(context);
   }
 
   get policy(): ArchivePolicy {
@@ -74,12 +77,17 @@ export class Archiver {
   get report(): NodeReport {
     const { archive } = this.#context.settings;
     const hasArchive = this.#context.store.tip.archive !== null;
-    return { ...(archive !== undefined && { archive }), ...(hasArchive && { hasArchive }) };
+    return {
+      ...(archive !== undefined && { archive }),
+      ...(hasArchive && { hasArchive }),
+      ...this.#sharing.report,
+    };
   }
 
   /** Retention may remove the segments before this offset from the disks. */
   get removableOffset(): number {
-    if (this.isEnabled) return this.#leadership?.uploads.evictableOffset ?? 0;
+    if (this.isEnabled)
+      return Math.min(this.#leadership?.uploads.evictableOffset ?? 0, this.#sharing.sharedOffset);
     return this.#context.policy.isKnown ? Infinity : 0;
   }
 
@@ -113,6 +121,7 @@ export class Archiver {
   tick(): void {
     this.#context.history.expire();
     const leadership = this.#review();
+    this.#sharing.tick(leadership?.uploads.evictableOffset);
     if (leadership === undefined) return;
     leadership.uploads.run();
     void leadership.removal.expire();
@@ -157,6 +166,7 @@ export class Archiver {
   /** Call after the Raft driver has stopped. */
   stop(): void {
     this.#review();
+    this.#sharing.stop();
     this.#context.history.stop();
     this.#context.buckets.close();
   }
@@ -195,7 +205,7 @@ export class Archiver {
       if (signal.aborted || driver.leadingTerm !== term) throw members.notLeader();
     };
     const context = { ...this.#context, signal, checkLeading };
-    const uploads = new UploadSession(context);
+    const uploads = new UploadSession(context, this.#sharing);
     const removal = new ArchiveRemoval(context, uploads);
     this.#oldest = { offset: undefined, timeMs: undefined };
     return { term, sinceMs: clock.monotonicMs(), ending, uploads, removal };

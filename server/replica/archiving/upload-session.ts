@@ -14,6 +14,7 @@ import { archiveOff } from '../../settings/options.js';
 import type { LeaderContext } from './archive-context.js';
 import { pendingChange, reconcileLocation } from './archive-location.js';
 import { awaitingDefaultLog } from './archive-policy.js';
+import type { SharedDirectory } from './shared-directory.js';
 
 /** The pause after a failure doubles between these limits. */
 const retryMsMin = 500;
@@ -28,6 +29,7 @@ const warningIntervalMs = 60_000;
 
 export class UploadSession {
   readonly #context: LeaderContext;
+  readonly #sharing: Pick<SharedDirectory, 'problem'>;
   #cleanup: Cleanup;
   /** The location that the following fields refer to. */
   #url: string | undefined;
@@ -49,14 +51,15 @@ export class UploadSession {
   /** Monotonic times. */
   readonly #dueMs = { retry: 0, list: 0, tail: 0, cleanup: 0, warning: 0 };
 
-  constructor(context: LeaderContext) {
+  constructor(context: LeaderContext, sharing: Pick<SharedDirectory, 'problem'>) {
     this.#context = context;
+    this.#sharing = sharing;
     this.#cleanup = new Cleanup(context.deleteDelayMs);
   }
 
   get problem(): string | undefined {
     const fault = this.#failure ?? this.#conflict ?? this.#gap;
-    return fault ?? this.#context.policy.dispute ?? this.#move;
+    return fault ?? this.#context.policy.dispute ?? this.#move ?? this.#sharing.problem;
   }
 
   /** Whether the location is disputed or about to change. Nothing is removed then. */
