@@ -10,7 +10,7 @@ import { loadSites } from './backup-sites.js';
 /** A field is undefined if the backup does not tell. */
 export interface BackupOrigin {
   readonly clusterName: string | undefined;
-  /** Set if the cluster had one member. */
+  /** The only member, or the one in whose data directory the last run has found the cluster. */
   readonly nodeId: string | undefined;
   /** The time of the last batch. */
   readonly lastTimeMs: number | undefined;
@@ -40,6 +40,7 @@ export async function backupOrigin(disk: Disk, backup: string): Promise<BackupOr
   const manifest = await loadManifest(disk, directory);
   const state = await checkpointedState(disk, directory);
   const [only, other] = await membersIn(disk, backup, state);
-  const nodeId = other === undefined ? only : undefined;
+  const site = (await loadSites(disk, backup))?.sites.at(-1);
+  const nodeId = other === undefined ? only : site?.nodeId;
   return { clusterName: manifest?.clusterName, nodeId, lastTimeMs: state?.lastTimeMs };
 }

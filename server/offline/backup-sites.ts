@@ -37,6 +37,8 @@ export interface Site {
   readonly location: string;
   /** The owner of the data directory. */
   readonly owner?: FileOwner;
+  /** The node of the data directory. Absent before 0.13.0. */
+  readonly nodeId?: string;
 }
 
 /** The cluster that a run backs up. */

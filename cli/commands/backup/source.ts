@@ -8,7 +8,7 @@ import { checkOpenable } from '../../../embed/directory/stopped.js';
 import { checkRestored } from '../../../embed/restore-marker.js';
 import { asLogLogError } from '../../../proto/errors.js';
 import type { ClusterSource, Site } from '../../../server/index.js';
-import { stoppedSource, systemDisk } from '../../../server/index.js';
+import { loadIdentity, stoppedSource, systemDisk } from '../../../server/index.js';
 import type { ClusterOptions } from '../../shared/command-options.js';
 import { withClient } from '../../shared/command-options.js';
 import { ownerOf } from '../../shared/file-owner.js';
@@ -49,7 +49,9 @@ function withRunning(options: ClusterOptions, work: Work): Promise<void> {
 
 async function siteOf(data: string, type: Site['type']): Promise<Site> {
   const owner = await ownerOf(data);
-  return { host: hostname(), type, location: realPathOf(data), ...(owner && { owner }) };
+  const identity = await loadIdentity(systemDisk, data).catch(() => undefined);
+  const site = { host: hostname(), type, location: realPathOf(data) };
+  return { ...site, ...(owner && { owner }), ...(identity && { nodeId: identity.nodeId }) };
 }
 
 /** The target, if it is a data directory that no process has open. `withClient` explains why any other cannot be used. */
