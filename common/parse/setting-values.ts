@@ -62,6 +62,14 @@ export function parseAge(text: string): number {
   throw invalid(`invalid age '${text}': use a positive duration such as 90s, 15m, 12h, 30d or 2w`);
 }
 
+export function parseWholeNumber(text: string): number {
+  if (/^\d{1,15}$/.test(text.trim())) return Number(text);
+  throw new LogLogError(
+    'CONFIG_INVALID',
+    `expected a whole number of at most 15 digits, got '${text}'`,
+  );
+}
+
 export function parseBytes(text: string): number {
   const bytes = parseBytesOrZero(text);
   if (bytes > 0) return bytes;

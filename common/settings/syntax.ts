@@ -31,6 +31,10 @@ export const archiveUrl: Syntax<string> = { ...text, parse: parseArchiveOption }
 export const token: Syntax<string> = { ...text, type: optionTypes.token };
 export const boolean: Syntax<boolean> = { type: optionTypes.flag, parse: parseSwitch };
 export const object: Syntax<never> = { type: optionTypes.object };
+export const wholeNumber: Syntax<number> = {
+  type: optionTypes.number,
+  parse: values.parseWholeNumber,
+};
 export const size: Syntax<number> = { type: optionTypes.number, parse: values.parseBytes };
 export const sizeOrZero: Syntax<number> = { ...size, parse: values.parseBytesOrZero };
 export const duration: Syntax<number> = { type: optionTypes.number, parse: values.parseDuration };

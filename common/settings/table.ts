@@ -77,6 +77,9 @@ export const settingTable = {
   http: node(syntax.listenAddress, '--http <host:port>', {
     help: 'listen address for /metrics, /livez and /readyz',
   }),
+  confirmLineage: node(syntax.wholeNumber, '--confirm-lineage <number>', {
+    help: 'start this restored or recovered lineage although its peers are silent',
+  }),
   logger: embeddedNode(syntax.object),
   thread: embeddedNode(syntax.boolean),
   ...under('Security:', {

@@ -2,7 +2,12 @@
 import { LogLogError } from '../../proto/errors.js';
 import type { NodeStatus } from '../../proto/node-status.js';
 import type { Disk } from '../../server/disk/disk.js';
-import { keepingId, keepingName, restoreAdvice } from '../../server/identity/directory.js';
+import {
+  isProvisional,
+  keepingId,
+  keepingName,
+  restoreAdvice,
+} from '../../server/identity/directory.js';
 import { loadIdentity } from '../../server/identity/identity.js';
 import type { Plan } from './plan.js';
 import { nodeOptionsOf } from './plan.js';
@@ -17,6 +22,7 @@ export async function withStoredNames(plan: Plan, disk: Disk): Promise<Plan> {
   // The node reports or repairs an identity that cannot be read.
   const stored = await loadIdentity(disk, directory).catch(() => undefined);
   if (stored === undefined) return plan;
+  if (namesCluster(plan.options) && (await isProvisional(disk, directory, stored))) return plan;
   const names = { id: stored.nodeId, clusterName: stored.clusterName };
   const options = namesCluster(plan.options) ? plan.options : { ...names, ...plan.options };
   const { id = names.id, clusterName } = nodeOptionsOf({ directory, options });

@@ -4,6 +4,9 @@
  * incarnation, which neither votes nor acknowledges until the others have admitted it: a node that
  * went on with an empty directory could vote twice in one term, or count as a copy of entries that
  * it no longer has. A single node does not start then, since nobody else has what it lost.
+ *
+ * Until that admission, the identity of a node without a log is provisional. A wrong address may have led it to another
+ * cluster, or given it the ID of another node, so each start looks for the cluster again.
  */
 import { join } from 'node:path';
 import type { Clock, RandomSource } from '../../common/clock.js';
@@ -13,11 +16,13 @@ import type { Disk } from '../disk/disk.js';
 import { DiskSpace } from '../disk/disk-space.js';
 import { releaseBallastIfFull } from '../disk/reserve-file.js';
 import { waitingDisk } from '../disk/waiting-disk.js';
+import { isSameCluster } from './founding.js';
 import { HardState } from './hard-state.js';
 import type { Membership, Neighbours } from './bootstrap.js';
 import { bootstrap } from './bootstrap.js';
 import type { ClusterDefinition, Identity } from './identity.js';
-import { loadIdentity, repairIdentity, saveIdentity } from './identity.js';
+import { isRestored, loadIdentity, repairIdentity, saveIdentity } from './identity.js';
+import { peersFileName } from './peers-file.js';
 import { labelFileName, replicasDirectoryName } from './replica-label.js';
 import { asText } from '../disk/json-file.js';
 import { createSlots, readSlots } from '../disk/slot-file.js';
@@ -72,6 +77,7 @@ const leftovers = new Set([
   'lock',
   labelFileName,
   replicasDirectoryName,
+  peersFileName,
 ]);
 
 /** The hard state of an incarnation that has promised nothing yet. */
@@ -153,13 +159,35 @@ export async function openDirectory(
   const disk = waitingDisk(given, space);
   const found = await valueOrCorruption(loadIdentity(disk, directory));
   const opened =
-    found === undefined || found instanceof LogLogError
+    found === undefined || found instanceof LogLogError || !(await isBinding(disk, settings, found))
       ? await create(disk, settings, environment, found)
       : await open(disk, settings, environment, found);
   await forgetDiskId(disk, directory);
   const { nodeId, incarnation: _, ...cluster } = opened.identity;
-  environment.neighbours.announce({ ...cluster, nodeId, phase: 'member' });
+  const answer = { ...cluster, nodeId, phase: 'member' } as const;
+  const { neighbours } = environment;
+  if (await isProvisional(disk, directory, opened.identity)) {
+    neighbours.announce({ ...answer, isProvisional: true });
+    opened.hardState.onAdmitted = () => neighbours.announce(answer);
+  } else neighbours.announce(answer);
   return new Directory(disk, space, directory, opened, environment.random);
+}
+
+/** Whether the node has joined a cluster that has not accepted it. It has then promised and stored nothing. */
+export async function isProvisional(
+  disk: Disk,
+  directory: string,
+  { incarnation }: Identity,
+): Promise<boolean> {
+  if (incarnation === firstIncarnation || (await hasLog(disk, directory))) return false;
+  const hardState = await valueOrCorruption(HardState.peek(disk, directory));
+  return !(hardState instanceof LogLogError) && hardState.admitted !== incarnation;
+}
+
+/** A node without peers would bootstrap a second cluster, and the catalogue gives a named log its identity. */
+async function isBinding(disk: Disk, settings: LogSettings, found: Identity): Promise<boolean> {
+  if (settings.name !== undefined || isAlone(settings)) return true;
+  return !(await isProvisional(disk, settings.directory, found));
 }
 
 function spaceForStart(
@@ -186,8 +214,9 @@ function spaceForStart(
 export async function checkDirectory(disk: Disk, settings: LogSettings): Promise<void> {
   const { directory } = settings;
   const found = await loadIdentity(disk, directory);
-  if (found !== undefined) checkIdentity(found, settings);
-  else if ((await disk.lengthOf(directory)) !== undefined && !(await hasLog(disk, directory))) {
+  if (found !== undefined) {
+    if (await isBinding(disk, settings, found)) checkIdentity(found, settings);
+  } else if ((await disk.lengthOf(directory)) !== undefined && !(await hasLog(disk, directory))) {
     await checkEmpty(disk, directory, leftovers);
   }
 }
@@ -217,14 +246,15 @@ async function open(
   return { identity, hardState: await HardState.create(disk, directory, noPromises) };
 }
 
-/** A directory without an identity: of a new cluster, of a replaced node, or of one that has lost it. */
+/** A directory whose identity is missing, corrupt or provisional: of a new cluster, or of a replaced node. */
 async function create(
   disk: Disk,
   settings: LogSettings,
   environment: DirectoryEnvironment,
-  corruption: LogLogError | undefined,
+  found: Identity | LogLogError | undefined,
 ): Promise<Opened> {
   const { directory, id: nodeId, logger } = settings;
+  const [corruption, provisional] = found instanceof LogLogError ? [found] : [undefined, found];
   const loss =
     corruption?.message ?? ((await hasLog(disk, directory)) ? missingIdentity : undefined);
   if (loss !== undefined && isAlone(settings)) {
@@ -235,20 +265,23 @@ async function create(
         salvageAdvice,
     );
   }
-  if (loss === undefined) await checkEmpty(disk, directory, leftovers);
+  if ((loss ?? provisional) === undefined) await checkEmpty(disk, directory, leftovers);
   const mayFound = loss === undefined && settings.members.length > 0;
   const diskId = mayFound ? await keptDiskId(disk, directory, environment.random) : null;
   const definition = definitionOf(settings);
   const membership = await bootstrap({ ...environment, nodeId, definition, diskId, logger });
   checkCluster(membership.cluster, settings, 'the running cluster');
   if (membership.as === 'replaced') {
+    // The leader may already have ordered the admission of that incarnation.
+    if (provisional?.nodeId === nodeId && isSameCluster(provisional, membership.cluster))
+      return open(disk, settings, environment, provisional);
     const reason = loss ?? emptyDirectory;
     return replace(disk, settings, environment, membership, reason);
   }
-  const hardState = await HardState.create(disk, directory, {
-    ...noPromises,
-    admitted: firstIncarnation,
-  });
+  const admitted = provisional === undefined ? firstIncarnation : null;
+  const hardState = await HardState.create(disk, directory, { ...noPromises, admitted });
+  // This does not admit the provisional identity, which has another incarnation.
+  if (admitted === null) await hardState.save(0, null, firstIncarnation);
   // Last, because a directory with an identity counts as complete.
   const identity = { ...membership.cluster, nodeId, incarnation: firstIncarnation };
   await saveIdentity(disk, directory, identity);
@@ -407,10 +440,10 @@ export function keepingName({ clusterName }: Identity): string {
 
 /** `loglog restore` takes the names from the backup by default. Empty unless the cluster was restored or recovered. */
 export function restoreAdvice(
-  { founders }: Identity,
+  identity: Identity,
   { id, clusterName }: Pick<LogSettings, 'id' | 'clusterName'>,
 ): string {
-  if (Object.keys(founders).length > 0) return '';
+  if (!isRestored(identity)) return '';
   return (
     `; if you have just restored it, move it aside and repeat the restore with '--id ${id} --cluster-name ${clusterName}', ` +
     `unless other nodes have the data: then start ${id} with an empty directory`

@@ -55,6 +55,9 @@ export function decodeAnswer(text: string): ClusterAnswer {
     ...standingOf(fields),
     ...(isCount(bootstrapVersion) && { bootstrapVersion }),
     ...(Array.isArray(currentMembers) && currentMembers.every(isName) && { currentMembers }),
+    ...(isCount(fields['membershipOffset']) && { membershipOffset: fields['membershipOffset'] }),
+    ...(fields['hasLeader'] === true && { hasLeader: true }),
+    ...(fields['isProvisional'] === true && { isProvisional: true }),
   };
 }
 

@@ -87,7 +87,7 @@ export function foundingStep(
   return { type: 'found', founders };
 }
 
-function isSameCluster(one: ClusterKey, other: ClusterKey): boolean {
+export function isSameCluster(one: ClusterKey, other: ClusterKey): boolean {
   return one.clusterId === other.clusterId && one.lineage === other.lineage;
 }
 

@@ -30,6 +30,8 @@ export class HardState {
   #newest: TermAndVote;
   /** What is on disk. */
   #saved: TermAndVote;
+  /** Called after each save that admits an incarnation. */
+  onAdmitted: () => void = () => undefined;
 
   private constructor(slots: SlotFile, saved: TermAndVote) {
     this.#slots = slots;
@@ -98,6 +100,7 @@ export class HardState {
     this.#newest = saved;
     await this.#slots.save(saved);
     this.#saved = saved;
+    if (admitted !== null && admitted !== before.admitted) this.onAdmitted();
   }
 
   /** Waits for saves that have begun. */

@@ -9,7 +9,7 @@ import type { Observer, ObserverOptions } from '../observe/observer.js';
 import { noObserver } from '../observe/observer.js';
 import type { NodeSettings } from '../settings/options.js';
 import { lacksVolume } from './new-node.js';
-import { whenNameResolves } from './own-addresses.js';
+import { whenAddressIsLocal } from './own-addresses.js';
 import type { Security } from './security.js';
 
 export interface Monitoring {
@@ -74,6 +74,6 @@ async function startObserver(settings: NodeSettings, options: ObserverOptions): 
   // It takes longer to load than most of the node.
   const { HttpObserver } = await import('../observe/http-observer.js');
   const observer = new HttpObserver(options);
-  await whenNameResolves(settings, systemClock, () => observer.listen(at));
+  await whenAddressIsLocal(settings, systemClock, () => observer.listen(at));
   return observer;
 }

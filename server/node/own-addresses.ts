@@ -1,4 +1,4 @@
-/** Chooses the client port of a member, waits for its host name, and explains addresses that the other hosts cannot reach. */
+/** Chooses the client port of a member, waits for its host name or IP address, and explains addresses that the other hosts cannot reach. */
 import type { Clock } from '../../common/clock.js';
 import { withKind } from '../../common/logger.js';
 import { isLoopback, splitAddress } from '../../common/parse/address.js';
@@ -13,8 +13,17 @@ const nameRetryMs = 500;
 
 const unresolvedCodes = ['ENOTFOUND', 'EAI_AGAIN'];
 
-/** Repeats `bind` while the host name of a member does not resolve, as in a container that has just been started. */
-export async function whenNameResolves<Bound>(
+/** The name has no address, or the address is not one of this host. */
+const notLocalCodes = ['EADDRNOTAVAIL', ...unresolvedCodes];
+
+const waitingForName =
+  'waiting for the host name of this node to resolve; if it never does here, listen on all interfaces, as with LOGLOG_PEER_LISTEN';
+const waitingForAddress =
+  'waiting for the IP address of this node to be assigned; if it is that of another node, correct the id (--id, LOGLOG_ID); ' +
+  'if it only leads here from outside, listen on all interfaces, as with LOGLOG_PEER_LISTEN';
+
+/** Repeats `bind` while the address of a member is not local yet, as on a host or container that has just been started. */
+export async function whenAddressIsLocal<Bound>(
   { members, isTakeover, logger }: Pick<NodeSettings, 'members' | 'isTakeover' | 'logger'>,
   clock: Clock,
   bind: () => Promise<Bound>,
@@ -26,12 +35,12 @@ export async function whenNameResolves<Bound>(
       return await bind();
     } catch (error) {
       const { cause, message: reason } = asLogLogError(error);
-      if (!unresolvedCodes.includes(systemCodeOf(cause)) || clock.monotonicMs() >= endMs)
-        throw error;
+      const code = systemCodeOf(cause);
+      if (!notLocalCodes.includes(code) || clock.monotonicMs() >= endMs) throw error;
       if (!isReported)
         logger.info(
           withKind('waiting', { reason }),
-          'waiting for the host name of this node to resolve; if it never does here, listen on all interfaces, as with LOGLOG_PEER_LISTEN',
+          unresolvedCodes.includes(code) ? waitingForName : waitingForAddress,
         );
     }
     await new Promise<void>((resolve) => clock.after(nameRetryMs, resolve));
@@ -65,7 +74,7 @@ export function withPeerPortAdvice(
   error: unknown,
 ): unknown {
   const { code, message, cause } = asLogLogError(error);
-  const isRemote = ['EADDRNOTAVAIL', ...unresolvedCodes].includes(systemCodeOf(cause));
+  const isRemote = notLocalCodes.includes(systemCodeOf(cause));
   if (peers.size < 2 || (!isRemote && code !== 'ADDRESS_IN_USE')) return error;
   const idAdvice = 'give each node its own id (--id, LOGLOG_ID)';
   const advice = isRemote

@@ -13,7 +13,9 @@ import { systemClock } from '../../common/system.js';
 import { LogLogError } from '../../proto/errors.js';
 import { systemDisk } from '../disk/system-disk.js';
 import type { ClusterAnswer } from '../identity/bootstrap.js';
+import { isSameCluster } from '../identity/founding.js';
 import { askPeers, discoveryPath, replyMsDefault } from '../identity/discovery.js';
+import { isProvisional, restoreAdvice } from '../identity/directory.js';
 import type { Identity } from '../identity/identity.js';
 import { loadIdentity } from '../identity/identity.js';
 import type { NodeCertificates } from '../identity/node-certificates.js';
@@ -33,9 +35,14 @@ const searchMsUsual = 30_000;
 type Reply =
   { readonly type: 'self' } | { readonly type: 'other' | 'unknown'; readonly reason: string };
 
-/** Undefined if the directory has no identity, or a damaged one, which the node then restores from its peers. */
+type Ask = (address: string, timeoutMs: number) => Promise<Reply>;
+
+/** Undefined if the directory has no identity, a provisional one, or a damaged one, which the node restores from its peers. */
 export async function storedId(directory: string): Promise<NodeId | undefined> {
-  return (await loadIdentity(systemDisk, directory).catch(() => undefined))?.nodeId;
+  const identity = await loadIdentity(systemDisk, directory).catch(() => undefined);
+  if (identity === undefined || (await isProvisional(systemDisk, directory, identity)))
+    return undefined;
+  return identity.nodeId;
 }
 
 /**
@@ -50,6 +57,33 @@ export async function findOwnId(
   const stored = await storedId(settings.directory);
   if (stored !== undefined) return stored;
   const at = searchAddress(settings, hasPeerListen);
+  return whileAnswering(settings, at, signal, (ask) => search(settings, signal, ask));
+}
+
+/** Those of the addresses that lead to this process. The conditions are those of `findOwnId`. */
+export async function addressesHere(
+  settings: NodeSettings,
+  addresses: readonly string[],
+  signal: AbortSignal,
+): Promise<string[] | undefined> {
+  const askAll = (ask: Ask): Promise<Reply[]> =>
+    Promise.all(addresses.map((address) => ask(address, 2 * replyMsDefault)));
+  // The node reports a port that it cannot bind, with advice.
+  const replies = await whileAnswering(
+    settings,
+    settings.peerListen as HostPort,
+    signal,
+    askAll,
+  ).catch(() => undefined);
+  return replies && addresses.filter((_, index) => replies[index]?.type === 'self');
+}
+
+async function whileAnswering<Result>(
+  settings: NodeSettings,
+  at: HostPort,
+  signal: AbortSignal,
+  work: (ask: Ask) => Promise<Result>,
+): Promise<Result> {
   const certificates = (await openCertificates(settings)).nodeCertificates as NodeCertificates;
   const nonce = randomUUID();
   // To the other nodes, 503 means that this one does not know its cluster yet.
@@ -58,7 +92,7 @@ export async function findOwnId(
   );
   await listen(server, at, settings.logger);
   try {
-    return await search(settings, signal, (address, timeoutMs) =>
+    return await work((address, timeoutMs) =>
       withinLimits(
         systemClock,
         'the call',
@@ -86,7 +120,7 @@ function searchAddress({ peers, peerListen }: NodeSettings, hasPeerListen: boole
 async function search(
   { peers, logger }: NodeSettings,
   signal: AbortSignal,
-  ask: (address: string, timeoutMs: number) => Promise<Reply>,
+  ask: Ask,
 ): Promise<NodeId> {
   const candidates = candidatesIn(peers);
   const timeout = new HandshakeTimeout(2 * replyMsDefault);
@@ -152,22 +186,23 @@ function call(
  * the sole voter. In a larger cluster, the cause can be an outdated DNS record, and the node must start regardless.
  */
 export async function checkPosition(
-  { id, peers, directory }: NodeSettings,
-  { clusterId }: Identity,
+  { id, peers, directory, clusterName }: NodeSettings,
+  identity: Identity,
   certificates: NodeCertificates | undefined,
 ): Promise<void> {
   const answers = await askPeers(peers, systemClock, certificates, 2 * replyMsDefault);
   const isSelf = (answer: ClusterAnswer | string): boolean =>
     typeof answer !== 'string' &&
     answer.phase === 'member' &&
-    answer.clusterId === clusterId &&
+    isSameCluster(answer, identity) &&
     answer.nodeId === id;
   const positions = [...answers].filter(([, answer]) => isSelf(answer)).map(([each]) => each);
   const [position] = positions;
   if (position === undefined || positions.includes(id)) return;
   const message =
-    `data directory ${directory} belongs to node ${id}, but the list of peers has this host, ${peers.get(position)}, as ${position}; ` +
-    `to keep the data, move this host to the position of ${id} in LOGLOG_PEERS on every host, or move the directory to ${peers.get(id)}; ` +
-    'if a script without the variables has created the directory, move it aside';
+    `data directory ${directory} belongs to node ${id}, but the list of peers has this host, ${peers.get(position)}, as ${position}` +
+    (restoreAdvice(identity, { id: position, clusterName }) ||
+      `; to keep the data, move this host to the position of ${id} in LOGLOG_PEERS on every host, or move the directory to ${peers.get(id)}; ` +
+        'if a script without the variables has created the directory, move it aside');
   throw new LogLogError('WRONG_NODE', message);
 }

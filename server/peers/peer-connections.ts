@@ -12,6 +12,7 @@ import type { Logger } from '../../common/logger.js';
 import type { Histogram } from '../../common/metrics.js';
 import type { Metronome } from '../../common/metronome.js';
 import { assert } from '../../proto/errors.js';
+import { isSameCluster } from '../identity/founding.js';
 import type { NodeCertificates } from '../identity/node-certificates.js';
 import type { NodeId } from '../raft/types.js';
 import { HandshakeTimeout } from './handshake-timeout.js';
@@ -30,6 +31,10 @@ export interface ConnectionOptions extends PeerIdentity {
   readonly path?: string;
   /** The other nodes at first, and where they listen as `host:port`. */
   readonly peers: ReadonlyMap<NodeId, string>;
+  /** A second address of a node, which is dialled when the first does not lead to it. */
+  readonly otherAddresses?: ReadonlyMap<NodeId, string> | undefined;
+  /** Called when a node has answered at an address, on the links of the default log. */
+  readonly onReached?: (peer: NodeId, address: string) => void;
   readonly clock: Clock;
   /** Runs every `pingIntervalMs`, for the connections of all logs. */
   readonly pings: Metronome;
@@ -41,7 +46,7 @@ export interface ConnectionOptions extends PeerIdentity {
   readonly inflightBytesMax: number;
   /** The largest message, encoded. */
   readonly messageBytesMax: number;
-  /** Gets the hello of an authenticated node that has another cluster ID. */
+  /** Gets the hello of an authenticated node that has another cluster ID or lineage. */
   readonly onForeignCaller?: (hello: PeerHello) => void;
   /** Links time out after twice this, or after two seconds if that is longer. */
   readonly electionTimeoutMs?: number;
@@ -217,9 +222,9 @@ export class PeerAcceptor {
     const { nodeId } = this.#options;
     const hello = decoded(data, decodePeerHello);
     if (typeof hello === 'string') return hello;
-    const { certificates, clusterId, path, onForeignCaller } = this.#options;
+    const { certificates, path, onForeignCaller } = this.#options;
     const doubt = unproven(hello.nodeId, socket, certificates);
-    const isForeign = path === undefined && hello.clusterId !== clusterId;
+    const isForeign = path === undefined && !isSameCluster(hello, this.#options);
     if (isForeign && doubt === undefined) onForeignCaller?.(hello);
     const problem = mismatch(hello, this.#options) ?? doubt;
     if (problem !== undefined) return problem;

@@ -44,6 +44,8 @@ interface Problem {
 
 export class PeerDialler {
   readonly address: string;
+  /** `address`, or the peer's other one after a failure there. */
+  #dialled: string;
   readonly #peer: NodeId;
   readonly #options: ConnectionOptions;
   readonly #handlers: PeerHandlers;
@@ -67,6 +69,7 @@ export class PeerDialler {
   constructor(peer: NodeId, address: string, options: ConnectionOptions, handlers: PeerHandlers) {
     this.#peer = peer;
     this.address = address;
+    this.#dialled = address;
     this.#options = options;
     this.#handlers = handlers;
     this.#timeout = new HandshakeTimeout(linkTimeoutMs(options));
@@ -104,7 +107,7 @@ export class PeerDialler {
       onFound(address);
     };
     const onPong = (answer: Buffer) => {
-      if (answer.equals(question)) end(this.address);
+      if (answer.equals(question)) end(this.#dialled);
     };
     const onClose = () => end(null);
     websocket.on('pong', onPong).on('close', onClose).ping(question);
@@ -123,7 +126,7 @@ export class PeerDialler {
 
   #dial(): void {
     const { clock, certificates } = this.#options;
-    const { websocket, isReached } = openPeerSocket(this.address, this.#options);
+    const { websocket, isReached } = openPeerSocket(this.#dialled, this.#options);
     this.#websocket = websocket;
     this.#process = null;
     let hello: PeerHello | undefined;
@@ -177,7 +180,7 @@ export class PeerDialler {
       if (code === rivalCloseCode)
         this.#handlers.onRival(`${reason.toString()} (says ${this.#peer})`);
       this.#report(problem ?? { type: 'absence', reason: 'the connection was closed' });
-      this.#redialLater();
+      this.#redialLater(hello !== undefined);
     });
   }
 
@@ -202,7 +205,7 @@ export class PeerDialler {
       if (isReached()) this.#timeout.expired();
       fail(`no hello within ${timeoutMs} ms`);
     });
-    const trials = whenOvertaken(this.address, this.#options, () => {
+    const trials = whenOvertaken(this.#dialled, this.#options, () => {
       this.#redialMs = 0;
       fail('the handshake has stalled');
     });
@@ -244,8 +247,9 @@ export class PeerDialler {
     this.#redialMs = redialMsMin;
     this.#reported = '';
     const protocol = agreedVersion(hello, this.#options);
-    const fields = { peer: this.#peer, address: this.address, protocol };
+    const fields = { peer: this.#peer, address: this.#dialled, protocol };
     this.#options.logger.info(fields, 'connected to a peer');
+    if (this.#options.path === undefined) this.#options.onReached?.(this.#peer, this.#dialled);
     const { clientAddress, incarnation, process, startTerm, term, durableOffset } = hello;
     this.#process = process;
     if (clientAddress !== '') this.#handlers.onAddress(this.#peer, clientAddress);
@@ -270,7 +274,7 @@ export class PeerDialler {
    */
   #report({ type, reason }: Problem): void {
     const { clock, logger } = this.#options;
-    const fields = { peer: this.#peer, address: this.address, reason };
+    const fields = { peer: this.#peer, address: this.#dialled, reason };
     const isWaiting =
       type === 'absence' && clock.monotonicMs() - this.#absentSinceMs < absenceMsMax;
     const message = isWaiting ? 'waiting for a peer' : 'no connection to a peer';
@@ -281,8 +285,10 @@ export class PeerDialler {
   }
 
   /** A little later each time, and at random, so that nodes do not dial in step. */
-  #redialLater(): void {
-    const { clock, random } = this.#options;
+  #redialLater(wasConnected: boolean): void {
+    const { clock, random, otherAddresses } = this.#options;
+    const other = otherAddresses?.get(this.#peer) ?? this.address;
+    if (!wasConnected) this.#dialled = this.#dialled === this.address ? other : this.address;
     const delayMs = this.#redialMs * (0.5 + random.fraction() / 2);
     this.#redialMs = Math.min(Math.max(2 * this.#redialMs, redialMsMin), redialMsMax);
     this.#redialTimer = clock.after(delayMs, () => this.#dial());

@@ -3,6 +3,17 @@ import type { LeaderHint, Outcome } from '../../proto/errors.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { LeaderChange, NodeAddress } from '../../proto/node-status.js';
 import type { Member, Membership, NodeId } from '../raft/types.js';
+import type { LogSettings } from '../settings/log-settings.js';
+
+type PeerSettings = Pick<LogSettings, 'peers' | 'otherAddresses'>;
+
+/** The configured address takes precedence over the log. Empty if it is unknown. */
+export function peerAddressOf(
+  { id, address }: Pick<Member, 'id' | 'address'>,
+  { peers, otherAddresses }: PeerSettings,
+): string {
+  return peers.get(id) ?? (address || (otherAddresses?.get(id) ?? ''));
+}
 
 export class Members {
   readonly #ownId: NodeId;
@@ -52,13 +63,13 @@ export class Members {
     this.#expected = node;
   }
 
-  /** The addresses at which this node dials its peers. The configured ones in `given` take precedence over the log. */
-  peerAddresses(given: ReadonlyMap<NodeId, string>): ReadonlyMap<NodeId, string> {
+  /** The addresses at which this node dials its peers. */
+  peerAddresses(settings: PeerSettings): ReadonlyMap<NodeId, string> {
     const listed = [
       ...(this.#expected === null ? [] : [this.#expected]),
       ...this.#current().members,
     ];
-    const addresses = listed.map(({ id, address }) => [id, given.get(id) ?? address] as const);
+    const addresses = listed.map((member) => [member.id, peerAddressOf(member, settings)] as const);
     return new Map(addresses.filter(([id, address]) => id !== this.#ownId && address !== ''));
   }
 

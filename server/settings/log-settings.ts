@@ -17,6 +17,8 @@ export interface LogSettings extends Integers {
   readonly directory: string;
   /** Peer addresses. They take precedence over those in the log. */
   readonly peers: ReadonlyMap<NodeId, string>;
+  /** Where a peer may be if `peers` is wrong about it, or if neither `peers` nor the log has its address. */
+  readonly otherAddresses?: ReadonlyMap<NodeId, string>;
   /** The nodes that bootstrap the log, sorted; empty for a node that joins it. */
   readonly members: readonly NodeId[];
   readonly logger: Logger;

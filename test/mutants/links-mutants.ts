@@ -7,8 +7,8 @@ const late = 'slow links only delay';
 
 export const linkMutations: readonly Mutation[] = [
   breaks(one, 'claim-ignored', 'keeps serving a second cluster', [
-    'defaultLog.fail(await this.#accept({ nodeId, peerAddress, clusterId }, disk));',
-    '',
+    'defaultLog.fail(await this.#accept(claim, disk));',
+    ';',
     'ClaimWatch',
   ]),
   breaks(one, 'claim-forgotten', 'serves a second cluster again after a restart', [
@@ -19,12 +19,12 @@ export const linkMutations: readonly Mutation[] = [
   breaks(one, 'claim-of-any-cluster', 'stops for a cluster that does not have it as a member', [
     '(answer.currentMembers ?? answer.members).includes(own.nodeId)',
     'true',
-    'isClaim',
+    'claimKind',
   ]),
-  breaks(one, 'restored-cluster-claimed', 'lets a claim stop a restored cluster', [
-    'Object.keys(founders).join() === nodeId &&',
-    '',
-    'isClaimable',
+  breaks(one, 'grown-cluster-claimed', 'lets another cluster stop one that has grown', [
+    "isRival && origin !== 'established'",
+    'isRival',
+    'claimKind',
   ]),
   breaks(one, 'claim-unproven', 'accepts a claim in the name of another node', [
     'isForeign && doubt === undefined',

@@ -13,6 +13,7 @@ import { indexMutations } from './index-mutants.js';
 import { keyMutations } from './key-mutants.js';
 import { leaderMutations } from './leader-mutants.js';
 import { linkMutations } from './links-mutants.js';
+import { oneHostMutations } from './one-host-mutants.js';
 import { logMutations } from './log-mutants.js';
 import { disasterMutations } from './disaster-mutants.js';
 import { machineMutations } from './machine-mutants.js';
@@ -102,6 +103,19 @@ export const areas: readonly Area[] = [
       'server/peers/old-memberships.test.js',
       'server/node/second-cluster.slow.js',
       'server/peers/slow-links.slow.js',
+    ],
+  },
+  {
+    name: 'one-host',
+    mutations: oneHostMutations,
+    isCore: false,
+    tests: [
+      'server/identity/claim.test.js',
+      'client/two-clusters.test.js',
+      'server/node/recorded-peers.test.js',
+      'server/archive/local-volume.test.js',
+      'server/node/restored-member.slow.js',
+      'server/node/wrong-peers.slow.js',
     ],
   },
   {

@@ -41,6 +41,7 @@ export const rules = {
   'a cluster begins once': 'an empty directory never counts as a node that lost nothing',
   'one name is one cluster':
     'a second one stops when it is claimed, and no client picks between two',
+  'one host harms no other': 'whatever its data directory, its list of peers or its archive path',
   'a slow leader is replaced': 'if a quorum is faster without it, and otherwise not',
   'health approves a safe stop': 'if it succeeds, appends survive the stop of any one voter',
   'slow links only delay': 'nodes that can reach each other connect, and stay connected',

@@ -44,14 +44,19 @@ t.test('each mistake is named, and the application stays up', { skip, timeout },
     await printed(running, /wrote/);
 
     for (const [host, mistake, message] of [
-      [app2, 'LOGLOG_ID=n1', /cannot listen on app1.* runs as node n1; .*LOGLOG_ID/],
-      [app2, 'LOGLOG_ID=', /runs as node n1; .*LOGLOG_ID/],
       [app1, 'LOGLOG_ID=n2', /with id n1, but this one has n2/],
       [app1, 'LOGLOG_TLS_KEY=missing.pem', /missing\.pem/],
     ] as const) {
       const refused = host.startMember(mistake);
       t.equal(await refused.exited, 1);
       t.match(refused.output, message, `${mistake} on ${host.network.name}`);
+    }
+
+    for (const mistake of ['LOGLOG_ID=n1', 'LOGLOG_ID=']) {
+      const waiting = app2.startMember(mistake);
+      const message = /waiting for the IP address.*LOGLOG_ID[^]*cannot listen on app1/;
+      await t.resolves(printed(waiting, message), `${mistake} on app2`);
+      await waiting.kill();
     }
 
     app2.network.resolveOwnNameTo('127.0.1.1');
