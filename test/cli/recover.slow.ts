@@ -1,5 +1,6 @@
 import { spawnSync } from 'node:child_process';
 import t from 'tap';
+import { loadIdentity, systemDisk } from '../../server/index.js';
 import { Node } from '../../index.js';
 import { collect, textsOf } from '../client/helpers.js';
 import { EmbeddedCluster, until } from '../support/embedded-cluster.js';
@@ -48,7 +49,9 @@ t.test(
     await Promise.all(['n1', 'n2'].map((id) => cluster.startNode(id)));
     const serve = ['serve', '--id', survivor, '--cluster-name', 'test', '--data', directory];
     const own = `${survivor}=${peers[survivor]}`;
-    const child = shell.start([...serve, '--listen', listen, '--peers', own]);
+    const { lineage } = (await loadIdentity(systemDisk, directory)) ?? {};
+    const confirmed = ['--peers', own, '--confirm-lineage', String(lineage)];
+    const child = shell.start([...serve, '--listen', listen, ...confirmed]);
     t.teardown(() => void child.kill('SIGKILL'));
     await new Printed(child).match(/^n3 serves clients/);
     await shell.append([], 'after\n');

@@ -164,9 +164,7 @@ t.test('each mistake is named, and none loses data or creates a second cluster',
     await script.kill();
 
     app2.start('LOGLOG_PEERS=app2.internal,app1.internal,app3.internal');
-    await printed(app2.instance, /the order of its hosts/);
-    await app2.instance.kill();
-    app2.start();
+    await printed(app2.instance, /wrong address[^]*restore the order/);
     t.equal(await app2.progress(), 'n2', 'a reordered list has not changed the ID');
     await app2.shell.retry(guide.health);
     await checkStored(t, app2, acknowledgedBy(all));

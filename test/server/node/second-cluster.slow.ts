@@ -36,10 +36,11 @@ t.test('a second cluster stops when it is claimed, and keeps its entries', async
   await (await cluster.client([listen])).append('second');
   for (const id of ['n2', 'n3']) await cluster.startNode(id);
   await t.rejects(connect(cluster.addresses), { code: 'WRONG_CLUSTER' });
-  await cluster.stopNode('n1');
+  for (const id of ['n1', 'n2', 'n3']) await cluster.stopNode(id);
 
   let failure: LogLogError | undefined;
   void (await cluster.startNode('n1', { peers })).failed.then((error) => (failure = error));
+  for (const id of ['n2', 'n3']) await cluster.startNode(id);
   await until('n1 to stop', () => failure !== undefined);
   const claimed = {
     code: 'WRONG_CLUSTER',

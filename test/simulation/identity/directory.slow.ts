@@ -161,7 +161,7 @@ t.test('an empty directory rejoins as a new incarnation that is not admitted yet
 
   const survivor = disk.crash();
   t.same(await HardState.peek(survivor, directory), { term: 0, vote: null, admitted: null });
-  const again = await start(survivor);
+  const again = await start(survivor, {}, member);
   t.same(again.identity, joined.identity, 'an interrupted join continues as the same incarnation');
   t.notOk(again.admitted);
   await again.hardState.save(7, null, incarnation);

@@ -13,6 +13,11 @@ export interface Victim {
 
 const other = ({ number }: Victim): number => (number % 3) + 1;
 const replaceWith = (copy: string): string => `rm -r loglog-data; cp -a ${copy} loglog-data`;
+const restore = ({ shelf, number }: Victim): string =>
+  `loglog restore ${shelf}/backup --data loglog-data --id n${number} --cluster-name loglog`;
+const recover = ({ number }: Victim): string =>
+  `loglog recover --data loglog-data --id n${number} --accept-loss-of loglog`;
+const keepOnlyLogs = 'find loglog-data -mindepth 1 -maxdepth 1 ! -name logs -exec rm -r {} +';
 
 /** Each script runs in the directory of the stopped application. */
 export const directories = {
@@ -20,13 +25,19 @@ export const directories = {
   empty: () => 'rm -r loglog-data',
   old: ({ shelf, number }) => replaceWith(`${shelf}/app${number}`),
   'from before the growth': ({ shelf }) => replaceWith(`${shelf}/alone`),
-  restored: ({ shelf, number }) =>
-    `rm -r loglog-data; loglog restore ${shelf}/backup --id n${number}`,
+  restored: (victim) => `rm -r loglog-data; ${restore(victim)}`,
   'restored without an ID': ({ shelf }) => `rm -r loglog-data; loglog restore ${shelf}/backup`,
   'restored from another cluster': ({ shelf, number }) =>
     `rm -r loglog-data; loglog restore ${shelf}/staging-backup --id n${number}`,
-  recovered: ({ number }) =>
-    `loglog recover --data loglog-data --id n${number} --accept-loss-of loglog`,
+  recovered: (victim) => recover(victim),
+  'recovered for the default log': (victim) => `${recover(victim)} --log _default`,
+  'recovered for a named log': (victim) => `${recover(victim)} --log orders`,
+  'recovered for the reserved log': (victim) => `${recover(victim)} --log _machines`,
+  'restored for a named log': (victim) => `${restore(victim)} --log orders`,
+  'restored for the reserved log': (victim) => `${restore(victim)} --log _machines`,
+  'restored, and emptied except for logs/': (victim) =>
+    `rm -r loglog-data; ${restore(victim)}; ${keepOnlyLogs}`,
+  'recovered, and emptied except for logs/': (victim) => `${recover(victim)}; ${keepOnlyLogs}`,
   'of another member': (victim) => replaceWith(`${victim.shelf}/app${other(victim)}`),
   'of another cluster': ({ shelf, number }) => replaceWith(`${shelf}/app${number + 3}`),
 } satisfies Record<string, (victim: Victim) => string>;
