@@ -4,7 +4,7 @@
  */
 import type { Clock, RandomSource, Timer } from '../../common/clock.js';
 import type { Logger } from '../../common/logger.js';
-import { quiet } from '../../common/logger.js';
+import { quiet, withKind } from '../../common/logger.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { LocalRelay } from '../../proto/local-relay.js';
 import type { NodeApi } from '../../proto/methods.js';
@@ -48,7 +48,7 @@ export interface Member {
   readonly id: string;
   readonly votes: boolean;
   readonly address?: string;
-  /** Whether it has answered, and not failed since. An unadmitted node counts only if no other does. */
+  /** See `NodeHealth.answers`. */
   readonly answers: boolean;
 }
 
@@ -78,7 +78,7 @@ export class ClusterView {
     this.#closing = new Scope(clock, 'the client', {});
     this.#statusRequests = root ? root.#statusRequests : new StatusRequests(clock);
     this.#connections = new Connections(environment.transport);
-    this.#addresses = new MemberAddresses(logger);
+    this.#addresses = new MemberAddresses((id) => this.health.isReachable(id));
     this.#leaders = new LeaderTracker(logger);
     this.discovery = new Discovery(
       {
@@ -149,15 +149,10 @@ export class ClusterView {
 
   /** Empty until a node has answered. */
   get members(): readonly Member[] {
-    // A node that lost its disk has nothing to read until it is admitted, which requires a quorum.
-    const isAdmitted = (id: string): boolean => this.health.statusOf(id)?.admitted === true;
-    const addresses = this.#addresses;
-    const hasAdmitted = addresses.nodes.some(({ id }) => isAdmitted(id) && addresses.isProven(id));
-    return addresses.nodes.map(({ id, votes }) => {
-      const address = addresses.of(id);
-      if (address === undefined) return { id, votes, answers: false };
-      const answers = addresses.isProven(id) && (isAdmitted(id) || !hasAdmitted);
-      return { id, votes, address, answers };
+    return this.#addresses.nodes.map(({ id, votes }) => {
+      const address = this.#addresses.of(id);
+      const answers = this.health.answers(id);
+      return address === undefined ? { id, votes, answers } : { id, votes, address, answers };
     });
   }
 
@@ -229,11 +224,6 @@ export class ClusterView {
   noteMembers(reply: ChangeMembersReply): void {
     this.#addresses.noteList(reply);
     for (const node of reply.nodes) this.#learnAddress(node);
-  }
-
-  /** The node did not answer at its address, so another address may replace it. */
-  noteUnreachable(id: string): void {
-    this.#addresses.disprove(id, 'the connection was closed');
   }
 
   /** A node has rejected a call with this error. */
@@ -340,7 +330,9 @@ export class ClusterView {
       this.#leaders.forget();
     }
     this.noteMembers(status);
-    this.#addresses.prove(nodeId, address);
+    this.#addresses.noteAddress(nodeId, address);
+    if (!this.health.isReachable(nodeId))
+      this.environment.logger?.info({ node: nodeId, address }, 'connected to a node');
     for (const id of this.#addresses.nodesAt(address))
       if (id !== nodeId) this.#lose(id, wrongNode(nodeId));
     this.health.noteStatus(status);
@@ -350,7 +342,10 @@ export class ClusterView {
   }
 
   #lose(id: string, error: LogLogError): void {
-    this.#addresses.disprove(id, error.message);
+    if (this.health.isReachable(id) && !this.closing.aborted) {
+      const fields = { node: id, address: this.#addresses.of(id), reason: error.message };
+      this.environment.logger?.warn(withKind('routine', fields), 'lost the connection to a node');
+    }
     this.health.noteFailure(id, error);
   }
 
@@ -358,7 +353,7 @@ export class ClusterView {
     const address = this.addressOf(id, advertised);
     if (address === undefined) return;
     const isNew = this.#addresses.of(id) === undefined;
-    this.#addresses.suggest(id, address);
+    this.#addresses.noteAddress(id, address);
     // Reads go to nodes that have answered: give a new one a chance to.
     if (isNew) this.refresh();
   }

@@ -5,7 +5,8 @@
  * (server/replica/health/self-check.ts), and otherwise healthy. A node is avoided only while another is known to be better, so
  * calls stay where they are during an election, and under a load that slows all nodes.
  *
- * Calls that are answered in time cause no status requests. A late one does, through `watch`.
+ * Calls that are answered in time cause no status requests. A late one does, through `watch`, and so does one that is
+ * retried. The failure of a call is never a judgement itself, because a healthy node rejects calls too.
  */
 import type { Clock, Timer } from '../../common/clock.js';
 import { Metronome } from '../../common/metronome.js';
@@ -72,6 +73,17 @@ export class NodeHealth {
   /** The node's last status, unless a request has failed since. */
   statusOf(id: string): NodeStatus | undefined {
     return this.#observations.get(id)?.status;
+  }
+
+  isReachable(id: string): boolean {
+    return this.statusOf(id) !== undefined;
+  }
+
+  /** Whether the node is reachable, and admitted unless no member is. A node that lost its disk has nothing to read. */
+  answers(id: string): boolean {
+    const isAdmitted = (node: string): boolean => this.statusOf(node)?.admitted === true;
+    if (isAdmitted(id)) return true;
+    return this.isReachable(id) && !this.#source.members().some((other) => isAdmitted(other.id));
   }
 
   /** Whether the node is a member without a known problem. */

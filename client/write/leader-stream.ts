@@ -16,7 +16,6 @@ import { Backoff } from '../../common/call-scope.js';
 import type { ClusterView } from '../cluster/cluster-view.js';
 import type { KnownLeader } from '../cluster/leader-tracker.js';
 import { checkMs } from '../timing.js';
-import { isCutByProxy } from '../transport/proxy-errors.js';
 
 export type Welcome = Extract<WriteReply, { type: 'welcome' }>;
 
@@ -151,8 +150,6 @@ export class LeaderStream {
 
   #onClose(error: LogLogError | undefined): void {
     this.#drop();
-    if (this.nodeId !== undefined && !isCutByProxy(error))
-      this.#cluster.noteUnreachable(this.nodeId);
     this.#cluster.refresh();
     this.#lookAgainLater();
     this.#handlers.onLost(error);

@@ -94,7 +94,7 @@ export class StageLink {
         if (this.#stream !== stream) return;
         this.#drop();
         this.#pausedUntilMs = clock.monotonicMs() + slowCheckMs;
-        this.#cluster.noteUnreachable(this.nodeId);
+        this.#cluster.refresh();
       },
     });
     this.#stream = stream;

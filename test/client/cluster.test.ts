@@ -30,15 +30,18 @@ t.test('a logger hears of connections, lost ones, and leaders', async (t) => {
   const logger = { debug: log, info: log, warn: log, error: log };
   const cluster = new ClusterView({ ...fake.environment, logger }, ['n1:7600']);
   await fake.clock.run(cluster.ready(new AbortController().signal));
-  cluster.noteUnreachable('n1');
-  cluster.noteUnreachable('n1');
+  fake.node('n1').health = 'down';
+  for (let i = 0; i < 2; i += 1) {
+    cluster.refresh();
+    await fake.clock.pass(100);
+  }
   fake.setLeader(undefined);
   cluster.noteLeader(fake.leaderChange());
   cluster.close(new LogLogError('CLOSED', 'done'));
   t.same(lines, [
     'connected to a node {"node":"n1","address":"n1:7600"}',
     'the cluster has a leader {"leader":"n1","term":2}',
-    'lost the connection to a node {"node":"n1","address":"n1:7600","reason":"the connection was closed"}',
+    'lost the connection to a node {"node":"n1","address":"n1:7600","reason":"connection refused by n1:7600"}',
     'the cluster has no leader {"term":3}',
   ]);
 });
