@@ -1,6 +1,7 @@
 /**
- * Decides what the status of a node means. The probes, `loglog health`, `loglog status`, the console and the client all
- * derive their answers from `nodeState`. docs/operations/monitoring.md#node-states shows the same table.
+ * Decides what the status of a node means. The probes, `loglog health`, `loglog status`, the notification of systemd, the
+ * console and the client all derive their answers from `nodeState`.
+ * docs/operations/monitoring.md#node-states shows the same table.
  */
 import type { NodeStatus } from './node-status.js';
 
@@ -33,6 +34,8 @@ export interface NodeState {
   readonly unready: readonly Condition[];
   /** Why the node does not count toward a quorum that can write. Includes `unready`. */
   readonly uncounted: readonly Condition[];
+  /** Whether the node is unready because it reaches no quorum, which waiting for this node alone does not change. */
+  readonly lacksQuorum: boolean;
 }
 
 export type StateFields = Pick<
@@ -53,6 +56,8 @@ export function nodeState(status: StateFields): NodeState {
     avoided: conditions.filter(({ type }) => !consequences[type].isPreferred),
     unready: conditions.filter(({ type }) => !consequences[type].isReady),
     uncounted: conditions.filter(({ type }) => !consequences[type].counts),
+    lacksQuorum:
+      status.fault?.kind === 'isolated' || conditions.some(({ type }) => type === 'leaderless'),
   };
 }
 

@@ -1,5 +1,6 @@
 /** When `loglog serve` tells systemd that it has started. */
 import type { Clock } from '../../common/clock.js';
+import { nodeState } from '../../proto/node-state.js';
 import type { NodeStatus } from '../../proto/node-status.js';
 
 const pollMs = 100;
@@ -10,15 +11,15 @@ const leaderWaitMs = 3000;
 /** Below systemd's default `TimeoutStartSec`, after which it would kill a node that is catching up. */
 const waitMsMax = 60_000;
 
-/** Resolves when the node has caught up, has stopped, or cannot be expected to catch up soon. */
+/** Resolves when the node is ready, has stopped, or cannot be expected to become ready soon. */
 export async function awaitCatchUp(status: () => Promise<NodeStatus>, clock: Clock): Promise<void> {
   const startMs = clock.monotonicMs();
   let leaderSeenMs = startMs;
   for (;;) {
-    const { fault, joiningReplicas } = (await status().catch(() => undefined)) ?? {};
-    if (fault === undefined && joiningReplicas === undefined) return;
+    const state = await status().then(nodeState, () => undefined);
+    if (state === undefined || state.unready.length === 0) return;
     const nowMs = clock.monotonicMs();
-    if (fault?.kind !== 'isolated') leaderSeenMs = nowMs;
+    if (!state.lacksQuorum) leaderSeenMs = nowMs;
     if (nowMs - leaderSeenMs >= leaderWaitMs || nowMs - startMs >= waitMsMax) return;
     await new Promise<void>((resolve) => clock.after(pollMs, resolve));
   }
