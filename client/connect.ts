@@ -48,11 +48,14 @@ export async function connect(
   await loadTracing();
   const { openGrpcTransport } = await import('./transport/grpc-transport.js');
   const client = createTracedClient({
-    transport: await openGrpcTransport({
-      secret,
-      ...(tls !== undefined && { tls }),
-      ...(token !== undefined && { token: checkedTokenSource(token) }),
-    }),
+    transport: await openGrpcTransport(
+      {
+        secret,
+        ...(tls !== undefined && { tls }),
+        ...(token !== undefined && { token: checkedTokenSource(token) }),
+      },
+      process.env,
+    ),
     clock: systemClock,
     backgroundTimers,
     emitWarning,

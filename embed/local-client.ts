@@ -27,7 +27,10 @@ export function localClientOptions(
   };
 }
 
-/** To the other nodes, with this node's certificate. Like the server, it is loaded only by the processes that need it. */
+/**
+ * To the other nodes, with this node's certificate. It uses no HTTP proxy, because the peer links do not either. Like the
+ * server, it is loaded only by the processes that need it.
+ */
 export async function transportAs({
   tls,
   secret,

@@ -7,37 +7,40 @@ import { connect, isIP } from 'node:net';
 import type { ConnectionOptions } from 'node:tls';
 import { connect as connectTls } from 'node:tls';
 import type { HostPort } from '../../common/parse/address.js';
-import { invalidAddress, isLoopback, splitAddress } from '../../common/parse/address.js';
+import { invalidAddress, splitAddress } from '../../common/parse/address.js';
 import { abortConnectAtExit, lookUpHost } from '../../common/pending-connects.js';
 import { explainOtherSecret } from '../../common/secret/secret-mismatch.js';
 import type { LogLogError } from '../../proto/errors.js';
 import { unreachable } from '../../proto/grpc.js';
 import { withoutResolver } from '../arguments.js';
 import type { Dialler, DialStage, Session } from '../connection/network.js';
-import type { HttpProxy } from './grpc-internals.js';
-import { httpProxyFor, startTransport } from './grpc-internals.js';
+import { startTransport } from './grpc-internals.js';
 import type { SessionSettings } from './grpc-session.js';
 import { GrpcSession } from './grpc-session.js';
+import type { HttpProxy, ProxyChoice, Variables } from './proxy-variables.js';
+import { chooseProxy } from './proxy-variables.js';
 
 export interface DiallerSettings extends SessionSettings {
   /** Returns the options for a handshake with this host. Undefined without TLS. */
   readonly tlsOptions: ((host: string) => ConnectionOptions) | undefined;
   /** The fingerprints of the client's secrets. */
   readonly fingerprints?: readonly string[] | undefined;
+  /** The environment variables that may name an HTTP proxy. */
+  readonly proxyVariables: Variables;
 }
 
 export class GrpcDialler implements Dialler {
   /** `host:port` */
   readonly #authority: string;
   readonly #settings: DiallerSettings;
-  readonly #proxy: HttpProxy | undefined;
+  readonly #route: ProxyChoice;
 
   constructor(address: string, settings: DiallerSettings) {
     this.#authority = withoutResolver(address);
     this.#settings = settings;
     const target = splitAddress(this.#authority);
-    // Through a proxy, a loopback address would lead to the wrong host.
-    this.#proxy = target && !isLoopback(target) ? httpProxyFor(this.#authority) : undefined;
+    const isSecure = settings.tlsOptions !== undefined;
+    this.#route = target ? chooseProxy(target, isSecure, settings.proxyVariables) : {};
   }
 
   async resolve(): Promise<readonly string[]> {
@@ -62,7 +65,7 @@ export class GrpcDialler implements Dialler {
     abortConnectAtExit(tcp);
     try {
       await once(tcp, 'connect', { signal });
-      if (this.#proxy !== undefined) await openTunnel(tcp, this.#authority, this.#proxy);
+      if (this.#route.proxy) await openTunnel(tcp, this.#authority, this.#route.proxy);
     } catch (error) {
       throw this.#failure(messageOf(error), error);
     }
@@ -90,14 +93,14 @@ export class GrpcDialler implements Dialler {
   }
 
   get #firstHop(): HostPort {
-    return hostPortOf(this.#proxy?.address ?? this.#authority);
+    return hostPortOf(this.#route.proxy?.address ?? this.#authority);
   }
 
   /** The error for a first hop that cannot be used. */
   #failure(reason: string, cause: unknown): LogLogError {
-    if (this.#proxy === undefined) return unreachable(reason, cause);
-    const remedy = 'check grpc_proxy, https_proxy, http_proxy and no_proxy';
-    return unreachable(`the HTTP proxy failed; ${remedy} (${reason})`, cause);
+    const { proxy, advice } = this.#route;
+    if (proxy) return unreachable(`the HTTP proxy failed; ${advice} (${reason})`, cause);
+    return unreachable(advice === undefined ? reason : `${reason}; ${advice}`, cause);
   }
 }
 

@@ -6,7 +6,6 @@
 // The main module registers the `dns` scheme, which the transport looks up.
 import '@grpc/grpc-js';
 import type { ChannelOptions } from '@grpc/grpc-js';
-import { mapProxyName } from '@grpc/grpc-js/build/src/http_proxy.js';
 import type { Transport } from '@grpc/grpc-js/build/src/transport.js';
 import { Http2SubchannelConnector } from '@grpc/grpc-js/build/src/transport.js';
 import type { ClientHttp2Session } from 'node:http2';
@@ -62,17 +61,4 @@ export async function startTransport(
   const transport = await handshake;
   for (const hook of hooks) transport.session.on('newListener', hook);
   return transport;
-}
-
-export interface HttpProxy {
-  readonly address: string;
-  /** `user:password` */
-  readonly credentials: string | undefined;
-}
-
-/** Returns the CONNECT proxy that the environment variables name for this `host:port`. */
-export function httpProxyFor(authority: string): HttpProxy | undefined {
-  const { target, extraOptions } = mapProxyName({ scheme: 'dns', path: authority }, {});
-  if (extraOptions['grpc.http_connect_target'] === undefined) return undefined;
-  return { address: target.path, credentials: extraOptions['grpc.http_connect_creds'] };
 }
