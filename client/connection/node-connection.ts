@@ -16,7 +16,7 @@
 import type { Clock, Timer } from '../../common/clock.js';
 import { asLogLogError, assert, LogLogError } from '../../proto/errors.js';
 import { unreachable } from '../../proto/grpc.js';
-import type { NodeApi } from '../../proto/methods.js';
+import type { NodeApi, RequestOf } from '../../proto/methods.js';
 import { forwardUnary } from '../../proto/methods.js';
 import type { UploadHandlers, UploadStream } from '../../proto/service.js';
 import type { NodeStatus } from '../../proto/node-status.js';
@@ -169,16 +169,16 @@ export class NodeConnection implements Connection {
     );
   }
 
-  #status(request: { clusterId?: string }, signal: AbortSignal): Promise<NodeStatus> {
+  #status(request: RequestOf<'status'>, signal: AbortSignal): Promise<NodeStatus> {
     const before = this.#current;
     const send: Start<Promise<NodeStatus>> = async (watched) => {
-      // A request that has waited for this session shares the reply that identified the node.
+      // A request that has waited for this session shares the reply that identified the node, unless it tests the path.
       const { firstReply } = watched;
       const isSameLog =
         request.clusterId === undefined ||
         (!(firstReply instanceof LogLogError) && request.clusterId === firstReply.clusterId);
       const reply =
-        watched !== before && isSameLog
+        watched !== before && isSameLog && request.padding === undefined
           ? firstReply
           : await watched.call('status', request, signal).catch(asLogLogError);
       if (!signal.aborted) this.#verify(watched, reply);

@@ -14,6 +14,15 @@ const reconnectRounds = 10;
 /** While all probes succeed, an address is probed only once in this many rounds, which saves an idle node CPU time. */
 const intervalRounds = { urgent: 3, other: 30 } as const;
 
+/**
+ * Requests are padded beyond the size of an Ethernet frame, because a path with a wrong MTU drops only large packets. Every
+ * tenth exceeds a jumbo frame too, and is repeated until it succeeds.
+ */
+const paddingBytes = { usual: 2048, jumbo: 9216 } as const;
+const jumboInterval = 10;
+
+const silence = 'no response; the network may also drop large packets because of a wrong MTU';
+
 const problemLengthMax = 200;
 
 interface ProbeConnection {
@@ -104,6 +113,7 @@ class AddressProbe {
   #connection: ProbeConnection | undefined;
   #request: AbortController | undefined;
   #failedRounds = 0;
+  #successCount = 0;
   /** Rounds without a request since the last success. */
   #skippedRounds = 0;
   #failure: string | undefined;
@@ -135,7 +145,7 @@ class AddressProbe {
       this.#skippedRounds += 1;
       return;
     }
-    if (this.#failedRounds >= failedRoundsMin) this.#report(this.#failure ?? 'no response');
+    if (this.#failedRounds >= failedRoundsMin) this.#report(this.#failure ?? silence);
     this.#failedRounds += 1;
     if (this.#failedRounds % reconnectRounds === 0) this.close();
     if (this.#request === undefined) void this.#send();
@@ -155,15 +165,18 @@ class AddressProbe {
     this.#failure = failure;
     if (failure !== undefined) return;
     this.#failedRounds = this.#skippedRounds = 0;
+    this.#successCount += 1;
     this.#report(undefined);
   }
 
   /** Returns why the address does not lead to the node. */
   async #check(signal: AbortSignal): Promise<string | undefined> {
     const { network, clusterId } = this.#parts;
+    const size = this.#successCount % jumboInterval === 0 ? 'jumbo' : 'usual';
+    const request = { clusterId, padding: ' '.repeat(paddingBytes[size]) };
     try {
       this.#connection ??= network.open(this.address);
-      const { nodeId } = await this.#connection.service.status({ clusterId }, signal);
+      const { nodeId } = await this.#connection.service.status(request, signal);
       return nodeId === this.#node ? undefined : `the address leads to node ${nodeId}`;
     } catch (error) {
       const { code, message } = asLogLogError(error);

@@ -239,7 +239,7 @@ const all: Record<string, Carried> = {
     loglogMethods.end.reply,
     record({ end: integer, dataEnd: integer, lineage: integer }),
   ),
-  statusRequest: carried(loglogMethods.status.request, record({}, clusterId)),
+  statusRequest: carried(loglogMethods.status.request, record({}, { padding: name, ...clusterId })),
   statusReply: carried(codec.statusReply, nodeStatus),
   transferRequest: carried(loglogMethods.transfer.request, record({}, { to: name, ...clusterId })),
   listLogsReply: carried(loglogMethods.listLogs.reply, logList),

@@ -39,3 +39,37 @@ t.test('probes are rare until one fails, which also withdraws old results', asyn
   t.same(probes.results, [{ node: 'leader' }, { node: 'follower' }]);
   probes.close();
 });
+
+for (const [mtu, withinMs] of [
+  [1450, 4000],
+  [8950, 20_000],
+] as const)
+  t.test(`an address is unreachable while packets above ${mtu} bytes vanish`, async (t) => {
+    const clock = new VirtualClock();
+    let bytesMax = Infinity;
+    const status = ({ padding = '' }: { padding?: string }): Promise<NodeStatus> =>
+      new Promise(
+        (resolve) => padding.length <= bytesMax && resolve({ nodeId: 'n1' } as NodeStatus),
+      );
+    const probes = new AddressProbes({
+      clock,
+      network: { open: () => ({ service: { status }, close: () => undefined }) },
+      clusterId: 'c',
+      roundMs: 500,
+      targets: () => new Map([['n1', 'n1']]),
+      isUrgent: () => true,
+      hasPeerFailure: () => false,
+      onChange: () => undefined,
+      onRound: () => undefined,
+    });
+    await clock.pass(2100);
+    bytesMax = mtu;
+    for (const delayMs of [withinMs, 5000, 5000]) {
+      await clock.pass(delayMs);
+      t.match(probes.results, [{ problem: /MTU/ }]);
+    }
+    bytesMax = Infinity;
+    await clock.pass(5000);
+    t.same(probes.results, [{ node: 'n1' }]);
+    probes.close();
+  });
