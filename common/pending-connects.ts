@@ -7,25 +7,47 @@ import type { LookupAddress } from 'node:dns';
 import dns from 'node:dns/promises';
 import type { Socket } from 'node:net';
 import { isExiting } from './keep-alive.js';
+import { lockOfName, unansweredLock, withLookupLock } from './lookup-locks.js';
 import { backgroundTimers, systemClock } from './system.js';
 
 /** How long a lookup or a handshake may be pending before it counts as an obstacle to the exit. */
 const pendingMsMax = 1000;
 
+const unansweredMax = 1024;
+
 const lookups = new Map<string, { readonly startMs: number; result: Promise<LookupAddress[]> }>();
+/** The names whose last lookup has failed after more than `pendingMsMax`. */
+const unanswered = new Set<string>();
 const connecting = new Set<Socket>();
 
-/** Concurrent lookups of a name share one, because a lookup cannot be cancelled and occupies a thread of the pool. */
+/**
+ * A lookup cannot be cancelled, and occupies one of the two threads that the application's lookups need too. So concurrent
+ * callers share one, a process has one per name, and all names that the resolver does not answer take turns.
+ */
 export function lookUpHost(host: string, hints = 0): Promise<LookupAddress[]> {
   const key = `${hints} ${host}`;
   const pending = lookups.get(key);
   if (pending !== undefined) return pending.result;
+  const run = () => runLookup(host, hints);
+  const result = withLookupLock(lockOfName(host), () =>
+    unanswered.has(host) ? withLookupLock(unansweredLock, run) : run(),
+  ).finally(() => lookups.delete(key));
+  lookups.set(key, { startMs: systemClock.monotonicMs(), result });
+  return result;
+}
+
+async function runLookup(host: string, hints: number): Promise<LookupAddress[]> {
   const startMs = systemClock.monotonicMs();
   if (isExiting() && [...lookups.values()].some((other) => startMs - other.startMs > pendingMsMax))
-    return Promise.reject(exitError());
-  const result = dns.lookup(host, { all: true, hints }).finally(() => lookups.delete(key));
-  lookups.set(key, { startMs, result });
-  return result;
+    throw exitError();
+  unanswered.delete(host);
+  try {
+    return await dns.lookup(host, { all: true, hints });
+  } catch (error) {
+    if (unanswered.size >= unansweredMax) unanswered.clear();
+    if (systemClock.monotonicMs() - startMs > pendingMsMax) unanswered.add(host);
+    throw error;
+  }
 }
 
 /** Fails the socket if its TCP handshake delays the exit of the process. */

@@ -15,6 +15,8 @@ export interface NamedHost {
   allowOnly(ports: readonly number[]): void;
   /** Makes the host's name resolve to this address on the host itself. */
   resolveOwnNameTo(address: string): void;
+  /** Removes the host's name from the hosts files. */
+  forgetName(): void;
   /** Disconnects the host, and returns a new one with the same name and another IP address. */
   replace(): NamedHost;
 }
@@ -55,6 +57,7 @@ export function withNamedHosts<Result>(
           run('nft', `table inet firewall { ${chain('input', drop)} }`);
         },
         resolveOwnNameTo: (own) => names.set(name, address, own),
+        forgetName: () => names.unset(name),
         replace() {
           run('ip', 'link', 'set', device, 'down');
           return add(name);
