@@ -17,7 +17,7 @@ const permissions: Readonly<Record<StoreOperation, string>> = {
   put: 's3:PutObject',
   get: 's3:GetObject',
   list: 's3:ListBucket',
-  copy: 's3:GetObject and s3:PutObject',
+  copy: 's3:GetObject, s3:PutObject, s3:GetObjectTagging and s3:PutObjectTagging',
   delete: 's3:DeleteObject',
 };
 

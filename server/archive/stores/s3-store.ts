@@ -141,9 +141,19 @@ export class S3Store implements ObjectStore {
     const { Bucket, Key } = this.#address(from);
     const CopySource = [Bucket, ...Key.split('/')].map(encodeURIComponent).join('/');
     try {
-      await this.#request('copy', from, signal, (client, abortSignal) =>
-        client.copyObject({ ...this.#address(to), CopySource }, { abortSignal }),
+      const { CopyObjectResult } = await this.#request(
+        'copy',
+        from,
+        signal,
+        (client, abortSignal) =>
+          client.copyObject({ ...this.#address(to), CopySource }, { abortSignal }),
       );
+      // S3 sends status 200 before it copies, so only the body confirms the copy.
+      if (!CopyObjectResult?.ETag) {
+        const endpoint = variableOf(this.#parts.provider, 'ENDPOINT_URL');
+        const reason = `the reply has no ETag, so the copy is not confirmed; check ${endpoint}`;
+        throw storeFailure('copy', `${this.url}/${from}`, reason);
+      }
     } catch (error) {
       // Stores differ in the error that they return for a missing source.
       const source = await this.get(from, { position: 0, length: 1 }, signal);

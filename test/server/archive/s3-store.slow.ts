@@ -11,6 +11,7 @@ import { openStore, withStore } from '../../../server/archive/stores/open-store.
 import { S3Store } from '../../../server/archive/stores/s3-store.js';
 import { VirtualClock } from '../../../testing/virtual-clock.js';
 import { Shell } from '../../cli/shell.js';
+import { readText } from '../../project/repository.js';
 import { until } from '../../support/embedded-cluster.js';
 import { S3Proxy } from '../../support/s3-proxy.js';
 import {
@@ -37,7 +38,7 @@ function accessError(url: string = archiveUrl): Promise<string> {
 }
 
 t.test('S3', { skip: withoutSeaweed }, async (t) => {
-  const { endpoint } = await startSeaweed(t);
+  const { endpoint, admin } = await startSeaweed(t);
   const proxy = await S3Proxy.start(t, endpoint);
   useEndpoint(proxy.endpoint);
   const store = await openStore(`${archiveUrl}/faults`);
@@ -91,6 +92,22 @@ t.test('S3', { skip: withoutSeaweed }, async (t) => {
     await store.put('large', parts);
     proxy.failNext('cutReply', 'lostReply');
     t.ok((await store.get('large'))?.equals(Buffer.concat(parts)));
+  });
+
+  await t.test('a copy counts only with an ETag', async (t) => {
+    await store.put('source', [Buffer.from('kept')]);
+    proxy.failNext('webPage');
+    await t.rejects(store.copy('source', 'copy'), { code: 'UNAVAILABLE', message: /no ETag/ });
+  });
+
+  await t.test('the policy permits copying an object with tags', async (t) => {
+    const source = { Bucket: bucket, Key: 'loglog/faults/tagged' };
+    await admin.putObject({ ...source, Body: 'kept', Tagging: 'team=shop' });
+    await store.copy('tagged', 'tagged-copy');
+    t.equal(String(await store.get('tagged-copy')), 'kept');
+    // AWS needs both for a copy, which SeaweedFS does not check.
+    const policy = readText('deploy/archive-policy.json');
+    for (const action of ['s3:GetObjectTagging', 's3:PutObjectTagging']) t.match(policy, action);
   });
 
   await t.test('rejected credentials are loaded again', async (t) => {
