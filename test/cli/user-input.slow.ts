@@ -1,8 +1,9 @@
-import { writeFile } from 'node:fs/promises';
+import { readdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
 import { certsCommand } from '../../cli/commands/certs/certs.js';
 import { readable } from '../../cli/serve/serve.js';
+import { CertificateAuthority } from '../../common/certificate-authority.js';
 import type { NodeOptions } from '../../index.js';
 import { connect, Node } from '../../index.js';
 import { hashOf } from '../server/access/access-fixture.js';
@@ -102,6 +103,28 @@ t.test('peers in another form are rejected with the expected one', async (t) => 
       code: 'CONFIG_INVALID',
       message: /must be an object such as \{ n1: /,
     });
+  }
+});
+
+t.test('certs refuses a CA whose certificates would not verify', async (t) => {
+  const valid = await CertificateAuthority.create('shop', 1);
+  const expired = await CertificateAuthority.create('shop', -0.01);
+  for (const [{ certificate, key }, problem] of [
+    [expired, /expired on .*'loglog certs ca shop --directory new'/],
+    [{ ...valid, key: expired.key }, /a key that does not belong to its certificate/],
+  ] as const) {
+    const certs = await temporaryDirectory(t);
+    await writeFile(join(certs, 'ca.pem'), certificate);
+    await writeFile(join(certs, 'ca-key.pem'), key);
+    for (const args of [
+      ['node', 'n1', 'localhost'],
+      ['client', 'app'],
+    ])
+      await t.rejects(
+        certsCommand().parseAsync([...args, '--directory', certs], { from: 'user' }),
+        problem,
+      );
+    t.same((await readdir(certs)).sort(), ['ca-key.pem', 'ca.pem']);
   }
 });
 

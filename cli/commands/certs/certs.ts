@@ -1,6 +1,6 @@
 /** `loglog certs`: a CA, and certificates for the nodes and clients of a cluster. */
 import { Command, Option } from 'commander';
-import { X509Certificate } from 'node:crypto';
+import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { readFile, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -110,17 +110,31 @@ async function loadAuthority(): Promise<typeof CertificateAuthority> {
 async function openAuthority({ directory }: CertsOptions): Promise<CertificateAuthority> {
   const { certificate, key } = pathsOf(directory, authorityName);
   try {
-    return await (
-      await loadAuthority()
-    ).open({
+    const pem = {
       certificate: textOf(await readFile(certificate)),
       key: textOf(await readFile(key)),
-    });
+    };
+    const authority = await (await loadAuthority()).open(pem);
+    const problem = problemOfAuthority(pem, authority.clusterName);
+    if (problem === undefined) return authority;
+    throw new LogLogError('CONFIG_INVALID', `the CA in ${directory} ${problem}`);
   } catch (error) {
     if (error instanceof LogLogError) throw error;
     const message = `cannot read the CA in ${directory}: ${String(error)}; create one with 'loglog certs ca'`;
     throw new LogLogError('CONFIG_INVALID', message, { cause: error });
   }
+}
+
+/** Why a certificate that this CA signs would not verify. */
+function problemOfAuthority(pem: CertifiedKey, clusterName: string): string | undefined {
+  const certificate = new X509Certificate(pem.certificate);
+  const [from, to] = [new Date(certificate.validFrom), new Date(certificate.validTo)];
+  const remedy = `create a new one with 'loglog certs ca ${clusterName} --directory new', and issue all certificates from it`;
+  if (to.getTime() < Date.now()) return `expired on ${to.toISOString()}; ${remedy}`;
+  if (from.getTime() > Date.now())
+    return `is not valid before ${from.toISOString()}; correct the system clock, or ${remedy}`;
+  if (certificate.checkPrivateKey(createPrivateKey(pem.key))) return undefined;
+  return `has a key that does not belong to its certificate; restore ca-key.pem, or ${remedy}`;
 }
 
 /** An old certificate is replaced, which renews it. */
