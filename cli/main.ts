@@ -3,6 +3,7 @@
 import { Command, CommanderError } from 'commander';
 import { checkSpelling, credentialSettings } from '../common/parse/setting-names.js';
 import { removedCommand } from '../common/removed-names.js';
+import { namingEmptySecret } from '../common/secret/secret-variables.js';
 import { LogLogError } from '../proto/errors.js';
 import { packageVersion } from '../proto/generated.js';
 import { examples } from './shared/command-options.js';
@@ -127,6 +128,8 @@ function checkVariables(command: Command): void {
 
 /** Returns the exit status. */
 async function main(args: readonly string[]): Promise<number> {
+  const variables = { ...process.env };
+  unsetBlankVariables(process.env);
   try {
     const program = await createProgram(args);
     await program.parseAsync(args, { from: 'user' }).catch((error: unknown) => {
@@ -136,7 +139,7 @@ async function main(args: readonly string[]): Promise<number> {
     return exitCodes.done;
   } catch (error) {
     const known = error instanceof CommanderError ? usageError(error, args) : error;
-    reportError(known, args.includes('--json'));
+    reportError(namingEmptySecret(known, variables), args.includes('--json'));
     return exitCodeOf(known);
   }
 }
@@ -151,6 +154,5 @@ function usageError({ code, message }: CommanderError, args: readonly string[]):
 
 tuneV8();
 exitOnSignalsIfFirst();
-unsetBlankVariables(process.env);
 // Ends the process even if a socket or timer is still open.
 process.exit(await main(process.argv.slice(2)));

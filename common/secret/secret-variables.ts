@@ -10,6 +10,10 @@ export const secretVariables = ['LOGLOG_SECRET', 'LOGLOG_SECRET_FILE'] as const;
 
 const fileBytesMax = 1024;
 
+/** Only a secret permits addresses without a port, and makes a node's ID and cluster name optional. */
+const symptomsOfNoSecret =
+  /\bsecret\b|LOGLOG_SECRET|use host:port|use id=host:port|LOGLOG_(ID|CLUSTER_NAME)\b/;
+
 type Variables = Readonly<Record<string, string | undefined>>;
 
 export function hasSecret(variables: Variables): boolean {
@@ -27,6 +31,19 @@ export function secretIn(variables: Variables): string | undefined {
   return parseSecrets(text, source)
     .map((secret) => secret.toString('hex'))
     .join();
+}
+
+/**
+ * A command substitution that fails leaves the variable empty, which counts as unset. If that can explain the error, returns
+ * one that says so.
+ */
+export function namingEmptySecret(error: unknown, variables: Variables): unknown {
+  const name = secretVariables.find((each) => variables[each] !== undefined);
+  if (name === undefined || hasSecret(variables) || !(error instanceof LogLogError)) return error;
+  if (!symptomsOfNoSecret.test(error.message)) return error;
+  const remedy = name === 'LOGLOG_SECRET' ? 'set it to' : 'name a file with';
+  const message = `${name} is empty; ${remedy} the output of 'loglog secret'. Without a secret: ${error.message}`;
+  return new LogLogError(error.code, message, error);
 }
 
 function readSecretFile(path: string): string {
