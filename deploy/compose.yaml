@@ -1,5 +1,6 @@
 # Three nodes of `loglog serve`. See docs/guide/containers.md.
 #   docker build --tag loglog:0.13.0 --file deploy/Dockerfile .
+#   secret=$(docker run --rm loglog:0.13.0 secret) && (umask 077; echo "LOGLOG_SECRET=$secret" >> deploy/.env)
 #   docker compose --file deploy/compose.yaml up --wait
 # An application in the same network sets LOGLOG_CLUSTER=loglog1,loglog2,loglog3 and the same LOGLOG_SECRET.
 x-node: &node
@@ -7,7 +8,7 @@ x-node: &node
   command: [serve]
   environment:
     LOGLOG_PEERS: loglog1,loglog2,loglog3
-    LOGLOG_SECRET: ${LOGLOG_SECRET:?generate one with 'loglog secret', and save it in .env}
+    LOGLOG_SECRET: ${LOGLOG_SECRET:?generate one with 'loglog secret', and save it in the file .env beside this one, such as deploy/.env}
     LOGLOG_HTTP: '[::]:7690'
     # The streams of `open` need this, and use the client port. For streams over HTTP, listen on '[::]:4437' instead.
     LOGLOG_STREAMS: 127.0.0.1:4437

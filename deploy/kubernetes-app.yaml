@@ -8,7 +8,8 @@ metadata:
   labels: { app: app }
 spec:
   selector: { app: app }
-  # Every pod has a name of its own, such as app-0.app. The nodes need it before they are ready.
+  # Every pod has a name of its own, such as app-0.app.default.svc.cluster.local.
+  # The nodes need it before they are ready.
   clusterIP: None
   publishNotReadyAddresses: true
   ports:
@@ -51,10 +52,9 @@ spec:
     matchLabels: { app: app }
   # `open` waits until all nodes have found each other, so no pod can wait for the one before it.
   podManagementPolicy: Parallel
-  # A deployment still replaces one pod after the other. Before you change the release of LogLog,
-  # scale to 0 replicas; see docs/operations/upgrades.md.
-  updateStrategy: { type: RollingUpdate }
-  minReadySeconds: 10
+  # A rolling update would stop a second pod while one is not ready, and the disruption budget does not apply to it.
+  # After a change, delete the pods one at a time; see docs/guide/containers.md.
+  updateStrategy: { type: OnDelete }
   template:
     metadata:
       labels: { app: app }
@@ -82,8 +82,14 @@ spec:
           image: app:1.0.0
           command: [node, app.mjs]
           env:
+            - name: NAMESPACE
+              valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
+            # With a short name such as app-2.app, the lookup of a missing pod would go to public DNS.
+            # Change cluster.local if your cluster has another domain.
+            - name: DOMAIN
+              value: app.$(NAMESPACE).svc.cluster.local
             - name: LOGLOG_PEERS
-              value: app-0.app,app-1.app,app-2.app
+              value: app-0.$(DOMAIN),app-1.$(DOMAIN),app-2.$(DOMAIN)
             - name: LOGLOG_SECRET
               valueFrom: { secretKeyRef: { name: app-loglog, key: secret } }
             - name: LOGLOG_DATA

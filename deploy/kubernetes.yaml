@@ -8,7 +8,8 @@ metadata:
   labels: { app: loglog }
 spec:
   selector: { app: loglog }
-  # Every pod has a name of its own, such as loglog-0.loglog. The nodes need it before they are ready.
+  # Every pod has a name of its own, such as loglog-0.loglog.default.svc.cluster.local.
+  # The nodes need it before they are ready.
   clusterIP: None
   publishNotReadyAddresses: true
   ports:
@@ -40,10 +41,9 @@ spec:
     matchLabels: { app: loglog }
   # A new cluster begins once all nodes have found each other, so none can wait for the one before it.
   podManagementPolicy: Parallel
-  # A change still replaces one pod after the other. Each has some time to catch up with the log.
-  # Before you change the release of LogLog, scale to 0 replicas; see docs/operations/upgrades.md.
-  updateStrategy: { type: RollingUpdate }
-  minReadySeconds: 10
+  # A rolling update would stop a second pod while one is not ready, and the disruption budget does not apply to it.
+  # After a change, delete the pods one at a time; see docs/operations/deployment.md.
+  updateStrategy: { type: OnDelete }
   template:
     metadata:
       labels: { app: loglog }
@@ -84,22 +84,26 @@ spec:
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
             - name: NAMESPACE
               valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
+            # With a short name, the lookup of a missing pod would leave the cluster.
+            # Change cluster.local if your cluster has another domain.
+            - name: DOMAIN
+              value: loglog.$(NAMESPACE).svc.cluster.local
             - name: LOGLOG_CLUSTER_NAME
               value: loglog
             # All interfaces, with IPv4, IPv6 or both.
             - name: LOGLOG_LISTEN
               value: '[::]:7600'
             - name: LOGLOG_ADVERTISE
-              value: $(LOGLOG_ID).loglog.$(NAMESPACE).svc:7600
+              value: $(LOGLOG_ID).$(DOMAIN):7600
             # For commands in the pod: kubectl exec loglog-0 -- loglog status
             - name: LOGLOG_CLUSTER
               value: $(LOGLOG_ADVERTISE)
             - name: LOGLOG_PEER_LISTEN
               value: '[::]:7601'
             - name: LOGLOG_PEERS
-              value: loglog-0=loglog-0.loglog:7601,loglog-1=loglog-1.loglog:7601,loglog-2=loglog-2.loglog:7601
+              value: loglog-0=loglog-0.$(DOMAIN):7601,loglog-1=loglog-1.$(DOMAIN):7601,loglog-2=loglog-2.$(DOMAIN):7601
             - name: JOIN
-              value: loglog-0.loglog:7601,loglog-1.loglog:7601,loglog-2.loglog:7601
+              value: loglog-0.$(DOMAIN):7601,loglog-1.$(DOMAIN):7601,loglog-2.$(DOMAIN):7601
             - name: LOGLOG_HTTP
               value: '[::]:7690'
             - name: LOGLOG_TLS_CERT

@@ -75,7 +75,14 @@ t.test('the settings of the pods exist and are valid', async (t) => {
     configuration.complete(['id', 'data', 'listen', 'peers'], variables);
     const known = configuration.options.map(variableOf);
     const unknown = Object.keys(variables).filter((variable) => !known.includes(variable));
-    t.same(unknown, ['NODE_ENV', 'UV_THREADPOOL_SIZE', 'NAMESPACE', 'LOGLOG_CLUSTER', 'JOIN']);
+    t.same(unknown, [
+      'NODE_ENV',
+      'UV_THREADPOOL_SIZE',
+      'NAMESPACE',
+      'DOMAIN',
+      'LOGLOG_CLUSTER',
+      'JOIN',
+    ]);
     const options = configuration.valuesOf(nodeOptions) as unknown as NodeOptions;
     await checkNode({ ...options, directory: t.testdirName });
   }
@@ -162,7 +169,8 @@ t.test('the pods become a cluster, scale out and in, and stop', async (t) => {
   await untilCommand('the new pod to run', () => answers(added, container.livenessProbe));
   // The probe succeeds while the node is still starting, and the leader waits only five seconds for it.
   await untilCommand('the new pod to be added', async () => {
-    const command = 'loglog members add loglog-3=loglog-3.loglog:7601'.split(' ');
+    const command =
+      'loglog members add loglog-3=loglog-3.loglog.default.svc.cluster.local:7601'.split(' ');
     const { status, stderr } = await resultOf(runIn('loglog-0', command));
     if (status !== 0 && !/does not respond/.test(stderr)) t.fail(stderr);
     return status === 0;

@@ -82,26 +82,33 @@ interface PodContainer {
   readonly env: readonly {
     readonly name: string;
     readonly value?: string;
-    readonly valueFrom?: { readonly fieldRef?: { readonly fieldPath: string } };
+    readonly valueFrom?: {
+      readonly fieldRef?: { readonly fieldPath: string };
+      readonly secretKeyRef?: { readonly name: string; readonly key: string };
+    };
   }[];
   readonly ports: readonly { readonly name: string; readonly containerPort: number }[];
   readonly startupProbe?: Probe;
   readonly livenessProbe: Probe;
   readonly readinessProbe: Probe;
   readonly securityContext: { readonly readOnlyRootFilesystem: boolean };
-  readonly volumeMounts: readonly { readonly mountPath: string }[];
+  readonly volumeMounts: readonly { readonly name: string; readonly mountPath: string }[];
+}
+
+export interface PodSpec {
+  readonly terminationGracePeriodSeconds: number;
+  readonly securityContext: { readonly runAsUser?: number };
+  readonly containers: readonly [PodContainer];
+  readonly volumes?: readonly {
+    readonly name: string;
+    readonly secret?: { readonly secretName: string };
+  }[];
 }
 
 interface StatefulSet {
   readonly serviceName: string;
   readonly replicas: number;
-  readonly template: {
-    readonly spec: {
-      readonly terminationGracePeriodSeconds: number;
-      readonly securityContext: { readonly runAsUser?: number };
-      readonly containers: readonly [PodContainer];
-    };
-  };
+  readonly template: { readonly spec: PodSpec };
 }
 
 /** The pods of the StatefulSet that ends the file, in the namespace `default`. */
@@ -111,7 +118,19 @@ export function statefulSetPods(file: string, secret: string): ContainerSpec[] {
     metadata: { name: string };
     spec: StatefulSet;
   };
-  const { containers, securityContext, terminationGracePeriodSeconds } = spec.template.spec;
+  return Array.from({ length: spec.replicas }, (_, index) =>
+    containerOfPod(`${metadata.name}-${index}`, spec.serviceName, spec.template.spec, secret),
+  );
+}
+
+/** Only its fully qualified name resolves. */
+export function containerOfPod(
+  hostName: string,
+  service: string,
+  pod: PodSpec,
+  secret: string,
+): ContainerSpec {
+  const { containers, securityContext, terminationGracePeriodSeconds } = pod;
   const [container] = containers;
   const image = imageOf(container.image);
   const urlOf = ({ httpGet, tcpSocket }: Probe): string => {
@@ -120,29 +139,26 @@ export function statefulSetPods(file: string, secret: string): ContainerSpec[] {
   };
   const { startupProbe, livenessProbe, readinessProbe } = container;
   const urls = [startupProbe ?? [], livenessProbe, readinessProbe].flat().map(urlOf);
-  return Array.from({ length: spec.replicas }, (_, index) => {
-    const hostName = `${metadata.name}-${index}`;
-    const fields: Record<string, string> = {
-      'metadata.name': hostName,
-      'metadata.namespace': 'default',
-    };
-    const variables = { ...image.variables };
-    for (const { name, value, valueFrom } of container.env) {
-      // A value can use the variables before it.
-      const text = value?.replace(/\$\((\w+)\)/g, (same, other) => variables[other] ?? same);
-      variables[name] = text ?? fields[valueFrom?.fieldRef?.fieldPath ?? ''] ?? secret;
-    }
-    return {
-      name: `${hostName}.${spec.serviceName}`,
-      hostName,
-      command: container.command,
-      variables,
-      workingDirectory: image.workingDirectory,
-      userId: String(securityContext.runAsUser ?? image.userId),
-      isReadOnly: container.securityContext.readOnlyRootFilesystem,
-      volume: container.volumeMounts[0]?.mountPath,
-      graceMs: 1000 * terminationGracePeriodSeconds,
-      probe: { urls },
-    };
-  });
+  const fields: Record<string, string> = {
+    'metadata.name': hostName,
+    'metadata.namespace': 'default',
+  };
+  const variables = { ...image.variables };
+  for (const { name, value, valueFrom } of container.env) {
+    // A value can use the variables before it.
+    const text = value?.replace(/\$\((\w+)\)/g, (same, other) => variables[other] ?? same);
+    variables[name] = text ?? fields[valueFrom?.fieldRef?.fieldPath ?? ''] ?? secret;
+  }
+  return {
+    name: `${hostName}.${service}.default.svc.cluster.local`,
+    hostName,
+    command: container.command,
+    variables,
+    workingDirectory: image.workingDirectory,
+    userId: String(securityContext.runAsUser ?? image.userId),
+    isReadOnly: container.securityContext.readOnlyRootFilesystem,
+    volume: container.volumeMounts[0]?.mountPath,
+    graceMs: 1000 * terminationGracePeriodSeconds,
+    probe: { urls },
+  };
 }

@@ -193,14 +193,14 @@ t.test('Compose: three nodes serve an application that is their client', options
 
 for (const family of [4, 6] as const)
   t.test(`Kubernetes: three nodes with certificates run on IPv${family}`, atFullSize, (t) =>
-    ContainerSite.during(t, { family, aliasOf: (name) => `${name}.default.svc` }, async (site) => {
+    ContainerSite.during(t, { family }, async (site) => {
       const pods = statefulSetPods('kubernetes.yaml', '');
       const ca = await CertificateAuthority.create('loglog', 30);
       const { certificate, key } = await (
         await CertificateAuthority.open(ca)
       ).certifyNodes(
         pods.map(({ hostName }) => hostName),
-        ['*.loglog.default.svc'],
+        ['*.loglog.default.svc.cluster.local'],
         30,
       );
       const directory = join(site.image, 'etc/loglog');

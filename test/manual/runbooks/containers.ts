@@ -27,8 +27,6 @@ export interface NetworkOptions {
   readonly family?: 4 | 6;
   /** Puts each container on a host of its own, which publishes these ports, and to which its name resolves. */
   readonly published?: readonly number[];
-  /** Further names of a container. */
-  readonly aliasOf?: (name: string) => string;
 }
 
 export class ContainerSite {
@@ -101,8 +99,7 @@ export class ContainerSite {
   }
 
   publish({ spec: { name }, address }: Container): void {
-    for (const each of [name, this.#options.aliasOf?.(name) ?? name])
-      this.#names.set(each, address);
+    this.#names.set(name, address);
   }
 
   start(spec: ContainerSpec, volumeName?: string): Container {
@@ -120,7 +117,13 @@ export class ContainerSite {
 
   /** Resolves when the probes of its file succeed. */
   async ready(container: Container): Promise<void> {
-    const { probe, name } = container.spec;
+    const { name } = container.spec;
+    await until(name, async () => container.hasEnded || this.isReady(container), undefined, 500);
+    if (container.hasEnded) throw new Error(`${name} has exited`);
+  }
+
+  async isReady(container: Container): Promise<boolean> {
+    const { probe } = container.spec;
     const host = isIPv6(container.address) ? `[${container.address}]` : container.address;
     const ask = async (url: string): Promise<boolean> => {
       const [, port] = /^tcp:.*:(\d+)$/.exec(url) ?? [];
@@ -129,12 +132,9 @@ export class ContainerSite {
         : ['curl', '--insecure', '--fail', '--noproxy', '*', url.replace('HOST', host)];
       return (await this.outside(...command).exited) === 0;
     };
-    const isReady = async (): Promise<boolean> =>
-      'urls' in probe
-        ? (await Promise.all(probe.urls.map(ask))).every(Boolean)
-        : (await container.exec(...probe.command)).status === 0;
-    await until(name, async () => container.hasEnded || isReady(), undefined, 500);
-    if (container.hasEnded) throw new Error(`${name} has exited`);
+    return 'urls' in probe
+      ? (await Promise.all(probe.urls.map(ask))).every(Boolean)
+      : (await container.exec(...probe.command)).status === 0;
   }
 
   #spawn(command: readonly string[]): HostProcess {
@@ -191,10 +191,10 @@ export class Container {
     );
   }
 
-  /** As `docker exec` and `kubectl exec`. */
-  async exec(...command: readonly string[]): Promise<{ status: number | string; output: string }> {
+  /** The words that precede a command in order to run it in this container. */
+  get execPrefix(): string[] {
     const { userId } = this.spec;
-    const process = this.#spawn([
+    return [
       ...[
         'nsenter',
         `--target=${this.#pid}`,
@@ -206,8 +206,13 @@ export class Container {
         '--wd',
       ],
       ...[`--setuid=${userId}`, `--setgid=${userId}`, '/usr/bin/env', '--ignore-environment'],
-      ...[...assignmentsOf(this.spec), ...command],
-    ]);
+      ...assignmentsOf(this.spec),
+    ];
+  }
+
+  /** As `docker exec` and `kubectl exec`. */
+  async exec(...command: readonly string[]): Promise<{ status: number | string; output: string }> {
+    const process = this.#spawn([...this.execPrefix, ...command]);
     return { status: await process.exited, output: process.output };
   }
 
