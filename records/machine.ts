@@ -5,10 +5,10 @@
  */
 import type { RawKeyValues } from '../machine/store/key-values.js';
 import { decodeCommand } from './command.js';
-import type { Expiring } from './core/expiry.js';
 import { putExpiring, sweep } from './core/expiry.js';
 import { prefixes, rootKey } from './core/store-keys.js';
 import type { Operation } from './core/operation.js';
+import type { SessionRecord } from './erasure-operations.js';
 import { operationTraits } from './operation-traits.js';
 import type { OperationName } from './operations.js';
 import { largeReads, operations } from './operations.js';
@@ -26,13 +26,8 @@ export const sessionMs = 600_000;
 /** The detail of the refusal. Outcomes are stored, so it cannot change. */
 export const unknownOperation = 'the nodes do not know this operation; upgrade them first';
 
-interface SessionRecord extends Expiring {
-  readonly sequence: number;
-  readonly outcomes: readonly Outcome[];
-}
-
 export interface Applied {
-  /** Empty if the command is malformed, or older than the session's last. */
+  /** Empty if the command is malformed, is older than the session's last, or its outcomes were erased. */
   readonly outcomes: readonly Outcome[];
   readonly topics: ReadonlySet<string>;
   readonly changedKeys: readonly string[];

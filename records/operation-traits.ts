@@ -54,6 +54,8 @@ export const operationTraits: Readonly<Record<OperationName, OperationTraits>> =
   trimEvents: { since: 1, space: 'frees' },
   releaseLock: { since: 1, space: 'frees' },
   deleteKey: { since: 3, space: 'frees' },
+  eraseEvents: { since: 5, space: 'frees' },
+  eraseOutcomes: { since: 5, space: 'frees' },
 
   extendLocks: { since: 1, space: 'bounded' },
   recoverStalled: { since: 1, space: 'bounded' },

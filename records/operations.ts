@@ -12,6 +12,7 @@ import { count, countByPriority, job, maxed, page, stateOf } from './jobs/state/
 import { clean, obliterate, remove, removeDependency } from './jobs/state/removal.js';
 import { removeUnprocessedChildren, reportCleaned } from './jobs/state/removal.js';
 import * as schedulers from './jobs/state/schedulers.js';
+import { eraseEvents, eraseOutcomes } from './erasure-operations.js';
 import * as keyOperations from './keys/operations.js';
 
 const jobOperations = {
@@ -47,7 +48,13 @@ const jobOperations = {
 
 const lockOperations = { awaitLock, releaseLock, renewLock, requestLock };
 
-export const operations = { ...jobOperations, ...lockOperations, ...keyOperations };
+export const operations = {
+  ...jobOperations,
+  ...lockOperations,
+  ...keyOperations,
+  eraseEvents,
+  eraseOutcomes,
+};
 
 /** The subject of an error message about the operation. */
 export function featureOf(name: string): 'keys' | 'locks' | 'jobs' {

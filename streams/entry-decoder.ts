@@ -163,6 +163,8 @@ function streamDetails(command: StreamCommand, bytes: Buffer): object {
         settlements: command.settlements.length,
         claims: command.claims,
       };
+    case 'purge':
+      return { keys: command.keys.length };
     case 'batch':
     case 'touch':
     case 'delete':

@@ -78,7 +78,7 @@ async function fileSource({ location }: StoreDirectory): Promise<Source> {
  * because it passes the tombstones of earlier markers.
  */
 export async function fileSourceAt(
-  { location }: StoreDirectory,
+  { location }: Pick<StoreDirectory, 'location'>,
   lastBatch: number,
 ): Promise<Source | undefined> {
   const reader = await LevelReader.open(location);

@@ -3,7 +3,8 @@ import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { spaceOf } from '../../common/file-system-space.js';
 import { createStoreDirectory } from '../../common/private-directory.js';
-import { isDiskFull, StoreFailure } from '../failures.js';
+import { formatSize } from '../../common/wording.js';
+import { isDiskFull, NoSpace, StoreFailure } from '../failures.js';
 
 /** Beyond copies of the write-ahead log and the manifest. */
 const openingSlackBytes = 256 * 2 ** 10;
@@ -16,6 +17,19 @@ const batchesPerCheck = 16;
 export async function hasSpaceToOpen(directory: string): Promise<boolean> {
   const bytes = openingSlackBytes + (await sizeOfFiles(directory, /\.log$|^MANIFEST-/));
   return (await spaceOf(directory)).freeBytes >= bytes;
+}
+
+/** A copy leaves this much for the log and for its own compactions. */
+const copySlackBytes = 32 * 2 ** 20;
+
+/** `liveBytes` is the size of the keys and values in the database. */
+export async function checkSpaceToCopy(directory: string, liveBytes: number): Promise<void> {
+  const { freeBytes } = await spaceOf(directory);
+  const neededBytes = liveBytes + copySlackBytes;
+  if (freeBytes >= neededBytes) return;
+  throw new NoSpace(
+    `rewriting ${directory} needs ${formatSize(neededBytes)} of disk space, and ${formatSize(freeBytes)} is free; add disk space`,
+  );
 }
 
 /** LevelDB records every compaction in its manifest and in the file LOG. Only an opening starts new ones. */

@@ -163,6 +163,26 @@ export class ValueFiles {
     return deadBytes > fileBytes + this.liveBytes / 4 ? [...(sparsest?.keys ?? [])] : [];
   }
 
+  /** Returns the files that have dead values. No later value is written to them. */
+  async sealSparse(): Promise<number[]> {
+    await this.close();
+    return [...this.#files].flatMap(([number, file]) =>
+      file.liveBytes < file.bytes ? number : [],
+    );
+  }
+
+  keysIn(file: number): string[] {
+    return [...(this.#files.get(file)?.keys ?? [])];
+  }
+
+  /** Whether these files, which have no live value, are durably gone. */
+  async confirmRemoved(numbers: readonly number[], pins: ReadonlySet<Pin>): Promise<boolean> {
+    await this.removeUnused(pins);
+    if (numbers.some((number) => this.#files.has(number))) return false;
+    if (numbers.length > 0) await syncDirectory(this.#directory);
+    return true;
+  }
+
   async clear(): Promise<void> {
     await this.close();
     this.#files.clear();

@@ -85,6 +85,8 @@ export class SnapshotSchedule {
   isLost = false;
   readonly #parts: ScheduleParts;
   #isBeginning = false;
+  /** See `demand`. */
+  #demandedOffset = 0;
   #pausedUntilMs = -Infinity;
   #completedMs = -Infinity;
   /** Since when a caller has been waiting for a snapshot (snapshot-completion.ts). */
@@ -122,6 +124,18 @@ export class SnapshotSchedule {
   /** Where the last complete snapshot begins. */
   get lastOffset(): number {
     return this.#parts.activity.policy.last.offset;
+  }
+
+  /** Whether an erasure waits for a snapshot, here or at the leader. */
+  get isDemanded(): boolean {
+    const { snapshotFrom = 0 } = this.#parts.activity.reports.latest ?? {};
+    return this.lastOffset < Math.max(snapshotFrom, this.#demandedOffset);
+  }
+
+  /** Makes a snapshot due until one is complete, unless the last begins at or after this offset. */
+  demand(offset: number): void {
+    this.#demandedOffset = offset;
+    this.beginIfDue();
   }
 
   /** An estimate of the pieces that earlier attempts have left in the log since. */
@@ -190,6 +204,7 @@ export class SnapshotSchedule {
   completed(): void {
     this.#completedMs = this.#parts.clock.monotonicMs();
     this.isLost = false;
+    this.#demandedOffset = 0;
     this.#unfit = undefined;
     this.#hasExplainedBackoff = false;
   }
@@ -242,7 +257,8 @@ export class SnapshotSchedule {
     const { activity, clock, random, signal } = this.#parts;
     const { reports } = activity;
     const isDue = (): boolean => this.#isDue && this.#isIdle;
-    if (reports.latest?.snapshotFrees !== true && this.#hurriedSinceMs === undefined) {
+    const isUrgent = this.#hurriedSinceMs !== undefined || this.isDemanded;
+    if (reports.latest?.snapshotFrees !== true && !isUrgent) {
       const delay = (this.#delay = deferred());
       const timer = clock.after(random.fraction() * delayMsMax, () => delay.resolve());
       await untilAborted(delay.promise, signal).finally(() => timer.cancel());
@@ -349,11 +365,11 @@ export class SnapshotSchedule {
 
   get #dueInMs(): number {
     if (this.end === undefined) return Infinity;
-    return this.isLost ? 0 : this.#parts.activity.policy.dueInMs(this.#inputs);
+    return this.isLost || this.isDemanded ? 0 : this.#parts.activity.policy.dueInMs(this.#inputs);
   }
 
   get #backoffMs(): number {
-    return this.isLost ? 0 : this.#parts.activity.policy.backoffMs(this.#inputs);
+    return this.isLost || this.isDemanded ? 0 : this.#parts.activity.policy.backoffMs(this.#inputs);
   }
 
   get #inputs(): PolicyInputs {

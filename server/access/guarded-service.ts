@@ -5,6 +5,7 @@ import { LogLogError, withOutcome } from '../../proto/errors.js';
 import type { LogNames } from '../../proto/logs.js';
 import type { NodeApi, ReplyOf, RequestOf, UnaryApi, UnaryName } from '../../proto/methods.js';
 import { forwardUnary, loglogMethods } from '../../proto/methods.js';
+import { isErasureService } from '../../proto/erasure.js';
 import type { RelayReply, RelayRequest } from '../../proto/relay.js';
 import type {
   AppendManyReply,
@@ -23,7 +24,7 @@ import type {
   UploadStream,
 } from '../../proto/service.js';
 import type { Access } from './access.js';
-import { permissionName, coversLog, defaultLog } from './client-rules.js';
+import { permissionName, coversLog, defaultLog, everyLog } from './client-rules.js';
 import { guardCatalogue } from './guarded-catalogue.js';
 import type { Allowed, Principal } from './principal.js';
 
@@ -199,6 +200,7 @@ class GuardedService {
   ): Promise<RelayReply> {
     const { appends, payload } = request;
     const log = this.#logOf('relay', request);
+    if (isErasureService(request.service)) this.#demandErasure();
     const { rules, usage } = this.#principal.demand('relay', appends ? 'append' : 'read', log);
     usage.checkRate(rules);
     if (appends) usage.appended(payload.length, rules.limits);
@@ -207,6 +209,12 @@ class GuardedService {
     if (!appends) this.#principal.demand('relay', 'read', log);
     usage.transferred(reply.payload.length, rules.limits);
     return reply;
+  }
+
+  /** An erasure changes every log of machines, and its replies name streams. */
+  #demandErasure(): void {
+    this.#principal.demand('erase', 'read', defaultLog);
+    this.#principal.demand('erase', 'admin', everyLog);
   }
 
   #demand(name: UnaryName, request: Addressed): Allowed {

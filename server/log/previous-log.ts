@@ -21,6 +21,11 @@ export function previousIn(directory: string): string {
   return join(directory, previousName);
 }
 
+/** The previous log, and what remains of it during its removal. */
+export function previousLogsIn(directory: string): string[] {
+  return [previousIn(directory), join(directory, removedName)];
+}
+
 /** Where `recover` leaves the log that it gives up. It may have entries that the previous one lacks. */
 export function abandonedIn(directory: string): string {
   return join(directory, 'abandoned');

@@ -1,4 +1,6 @@
 /** The services that the application has registered on this node, and the calls relayed to them. */
+import type { ErasureService } from '../../proto/erasure.js';
+import { erasureServices, isErasureService } from '../../proto/erasure.js';
 import { LogLogError } from '../../proto/errors.js';
 import { jobSummaryService } from '../../proto/job-summary.js';
 import type {
@@ -21,17 +23,26 @@ export const waitingReplyBytesMax = 64 * 2 ** 20;
 /** Smaller replies do not wait for memory. */
 const smallReplyBytesMax = 16 * 1024;
 
-/** They accompany a service that is announced. */
-const unannounced: ReadonlySet<string> = new Set([groupSamplesService, jobSummaryService]);
+/** Every node has them, or they accompany a service that is announced. */
+const unannounced: ReadonlySet<string> = new Set([
+  groupSamplesService,
+  jobSummaryService,
+  ...Object.values(erasureServices),
+]);
 
 export class Relays implements RelayHost, LocalRelays {
   readonly #announce: (services: readonly string[]) => void;
-  readonly #handlers = new Map<string, RelayHandler>();
+  readonly #handlers: Map<string, RelayHandler>;
   #calls = 0;
   #waitingBytes = 0;
 
-  constructor(announce: (services: readonly string[]) => void) {
+  /** `own` are the unannounced services of the node itself. */
+  constructor(
+    announce: (services: readonly string[]) => void,
+    own: Readonly<Record<string, RelayHandler>> = {},
+  ) {
     this.#announce = announce;
+    this.#handlers = new Map(Object.entries(own));
   }
 
   register(service: string, handler: RelayHandler): () => void {
@@ -42,6 +53,10 @@ export class Relays implements RelayHost, LocalRelays {
       this.#handlers.delete(service);
       this.#announce(this.#offered);
     };
+  }
+
+  get erasureServices(): ErasureService[] {
+    return [...this.#handlers.keys()].filter(isErasureService);
   }
 
   get #offered(): string[] {

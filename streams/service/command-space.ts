@@ -11,6 +11,7 @@ export function freesSpace(command: AnyCommand, bytes: Buffer, store: KeyValues)
     case 'delete':
     case 'touch':
     case 'tier':
+    case 'purge':
       return true;
     // Without it, a write whose reply was lost would fail with an unknown outcome.
     case 'revoke':

@@ -9,10 +9,13 @@ import type { Client } from '../../client/client.js';
 import type { Clock, RandomSource } from '../../common/clock.js';
 import type { Logger } from '../../common/logger.js';
 import { isPlainName } from '../../common/stream-names.js';
+import { erasureHandler } from '../../host/erasure.js';
 import { Host } from '../../host/host.js';
 import { hostsOf } from '../../host/router.js';
 import type { MachineLog } from '../../machine/machine.js';
+import { erasureServices } from '../../proto/erasure.js';
 import { LogLogError } from '../../proto/errors.js';
+import { machineLogName } from '../../proto/machine-log.js';
 import type { Place } from './append-lane.js';
 import { Forwarder } from '../routing/forwarder.js';
 import type { ShardSettings } from '../shards/hosted-shards.js';
@@ -36,6 +39,7 @@ import type { Reducer } from './reducer.js';
 import { Reductions } from './reductions.js';
 import type { RootOptions } from './root-replica.js';
 import { RootReplica } from './root-replica.js';
+import { erasableStreams } from './stream-erasure.js';
 import { StreamOrder } from './stream-order.js';
 
 const drainPollMs = 5;
@@ -133,6 +137,13 @@ export class StreamService {
     if (host.node !== undefined) this.#shards = new HostedShards(host, settings);
     this.#shards?.setLogs(this.router.routes.flatMap(({ logs }) => logs));
     host.serve(streamsService, relayHandler(this.#hosted));
+    const findErasable = erasureHandler(async (log) => {
+      // Only the replica of the reserved log knows which shards to open.
+      const root = await this.#root?.gatewayIfUsed();
+      const gateway = log === machineLogName ? root : await this.#shards?.gateway(log);
+      return gateway && erasableStreams(gateway);
+    });
+    host.serve(erasureServices.streams, findErasable);
   }
 
   readonly #hosted: Hosted = (log) => {

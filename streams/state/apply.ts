@@ -31,6 +31,7 @@ import {
   noteRemoved,
   tieringKey,
 } from './packing.js';
+import { applyPurge } from './purge.js';
 import type { Reply } from './rejected.js';
 import { isAccepted, Rejected } from './rejected.js';
 import { applyRoute, routesIn } from './routes.js';
@@ -158,6 +159,9 @@ function applyDecoded(
       };
     case 'restored':
       applyRestored(store, command);
+      return { reply: done, changed: [], addedBytes: 0 };
+    case 'purge':
+      applyPurge(store, command);
       return { reply: done, changed: [], addedBytes: 0 };
     case 'feed':
       return withSweep((step) => ({

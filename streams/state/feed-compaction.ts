@@ -104,6 +104,18 @@ export function compactFeeds(
   }
 }
 
+/** Whether the page has the entry of an append that no longer exists. */
+export function hasRemovedEntry(store: KeyValues, feed: Feed, key: string): boolean {
+  const members = new Members(store, feed);
+  return !entriesIn(pageAt(store, key)).every((entry) => members.has(entry));
+}
+
+/** Examines one page outside a pass. Any other key is ignored. */
+export function compactPage(store: KeyValues, key: string): void {
+  const feed = feedsIn(store).find((each) => key.startsWith(pagePrefix(each)));
+  if (feed !== undefined) compactPages(store, feed, key, 1);
+}
+
 /** Returns the key of the next page, if there is one. */
 function compactPages(
   store: KeyValues,

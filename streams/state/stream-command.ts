@@ -44,6 +44,12 @@ export interface FeedCommand {
   readonly exists: boolean;
 }
 
+/** Machine version 6: store keys that have remnants of deleted streams (purge.ts). */
+export interface PurgeCommand {
+  readonly op: 'purge';
+  readonly keys: readonly string[];
+}
+
 export interface CreateCommand extends CreateRequest {
   readonly op: 'create';
   readonly path: string;
@@ -209,6 +215,7 @@ export type AnyCommand = Ticketed &
     | RevokeCommand
     | RestoredCommand
     | FeedCommand
+    | PurgeCommand
   );
 
 /** The format of a command. A replica applies none whose format it does not know. */

@@ -63,12 +63,14 @@ interface Budget {
 
 /** The log time from which a command has something to sweep: 0 if it has now, Infinity if never. */
 export function nextSweepMs(store: KeyValues): number {
+  return Math.min(nextRemovalMs(store), nextCompactionMs(store));
+}
+
+/** Like `nextSweepMs`, without the indexes of feeds. */
+export function nextRemovalMs(store: KeyValues): number {
   if (rawOf(store).firstKey(oldPrefix) !== undefined) return 0;
   const key = rawOf(store).firstKey(duePrefix);
-  return Math.min(
-    key === undefined ? Infinity : Number(key.split('/')[1]),
-    nextCompactionMs(store),
-  );
+  return key === undefined ? Infinity : Number(key.split('/')[1]);
 }
 
 /** Precedes the work of a command. */

@@ -66,6 +66,8 @@ export class Packer {
   /** The gateway that packed last, and when. */
   #turn = { packer: 0, seenMs: -Infinity };
   readonly #unmerged = new Set<string>();
+  /** The rounds that are writing packs. */
+  readonly #rounds = new Set<Promise<void>>();
   #isSnapshotDue = false;
   #isStarted = false;
 
@@ -95,6 +97,11 @@ export class Packer {
     this.hot.add(addedBytes);
     if (packer === undefined || (this.#holder ?? packer) !== packer) return;
     this.#turn = { packer, seenMs: this.#clock.monotonicMs() };
+  }
+
+  /** Resolves when the rounds in progress have ended. Their packs may have data that was deleted meanwhile. */
+  async written(): Promise<void> {
+    await Promise.allSettled(this.#rounds);
   }
 
   close(): void {
@@ -230,11 +237,9 @@ export class Packer {
   async #write(fill: (writer: PackWriter) => Promise<void>): Promise<void> {
     const { machine, client } = this.#parts;
     const writer = new PackWriter(client, this.#id, this.#scope.signal);
-    try {
-      await fill(writer);
-    } finally {
-      await writer.close();
-    }
+    const round = fill(writer).finally(() => writer.close());
+    this.#rounds.add(round);
+    await round.finally(() => this.#rounds.delete(round));
     await machine.barrier();
   }
 }

@@ -112,6 +112,7 @@ export const rules = {
     'a change of voters is complete in both logs when it returns',
   'reclaiming loses nothing':
     'only entries of machines go, after a snapshot, and only if the policy says so',
+  'an erasure leaves nothing': 'of deleted keys, jobs and streams, in any file of any node',
   'space follows live data':
     'superseded entries go also from an idle log, which then writes nothing',
   'reclaiming outlasts the processes': 'in short runs and crash loops, or a warning says why not',

@@ -179,6 +179,12 @@ export class RandomCalls {
       deleteKey: () => ({ key, expect }),
       getKey: () => ({ key }),
       listKeys: () => ({ prefix: pick(['', key]), after: this.#maybe(id) }),
+      eraseEvents: () => ({
+        queue,
+        chunk: { timeMs: nowMs, number: below(9) },
+        numbers: [below(9)],
+      }),
+      eraseOutcomes: () => ({ session: id, sequence: below(3) }),
     };
   }
 }

@@ -61,7 +61,8 @@ export const readEvents = queueOperation(
       transaction.spend(json.length);
       for (const [index, stored] of (JSON.parse(json) as StoredEvent[]).entries()) {
         const id = { timeMs: last.timeMs, number: last.number - last.count + 1 + index };
-        if (!isAfter(id, after)) continue;
+        // An erased event is empty.
+        if (!isAfter(id, after) || stored.length === 0) continue;
         const event = withResult(queue, stored, id.number);
         hasLostResults ||= event === undefined;
         events.push({ ...id, event: event ?? lostResultEvent(stored) });

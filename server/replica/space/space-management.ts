@@ -9,6 +9,7 @@ import type { ReplicaContext } from '../replica-context.js';
 import type { WritePath } from '../write/write-path.js';
 import { AgeRoller } from './age-roller.js';
 import { Ballast } from './ballast.js';
+import { ErasureDemand } from './erasure-demand.js';
 import type { HistoryPolicy } from './history-policy.js';
 import { ClusterHistoryPolicy, inheritedHistoryPolicy } from './history-policy.js';
 import { MachineSizes } from './machine-sizes.js';
@@ -36,6 +37,7 @@ export class SpaceManagement {
   readonly usage: SpaceUsage;
   readonly ballast: Ballast;
   readonly previousLog: PreviousLogKeeper;
+  readonly erasure: ErasureDemand;
   readonly requests: SpaceRequests;
 
   constructor(context: ReplicaContext, parts: LogParts) {
@@ -73,12 +75,14 @@ export class SpaceManagement {
     const isStuck = (): boolean => orderer.stalled !== null && driver.role.leader !== null;
     this.previousLog = new PreviousLogKeeper({ clock, store, isStuck, logger, onFailed });
     const { lineage } = directory.identity;
+    this.erasure = new ErasureDemand(common);
     this.requests = new SpaceRequests({
       ...common,
       lineage,
       capacity,
       reclaimer,
       usage: this.usage,
+      erasure: this.erasure,
     });
   }
 

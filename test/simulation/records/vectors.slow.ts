@@ -197,6 +197,45 @@ t.test('the vector of version 4 sets, keeps and expires its keys', async (t) => 
   t.same(keysAfter, ['ka,kb', 'ka,kb,kc', 'kb,kc', 'kb,kc', 'kb']);
 });
 
+/** Erases a large result, then the rest of its events, and then the outcomes of another session. */
+function stepsOfVersion5(): { timeMs: number; term: number; command: string }[] {
+  const [timeMs, queue] = [1_700_000_000_000, 'bull:a'];
+  const job = { queue, id: 'j', name: 'n', data: '{}', options: '{}', timestamp: timeMs };
+  const ending = { state: 'completed', returnValue: 'x'.repeat(3000), keep: {} };
+  const work = [
+    ['add', { jobs: [job], nowMs: timeMs }],
+    ['claim', { queue, worker: { token: 't', lockMs: 1000 }, nowMs: timeMs }],
+    ['finish', { queue, id: 'j', token: 't', nowMs: timeMs, ...ending }],
+  ];
+  const erase = (...numbers: number[]) => [
+    'eraseEvents',
+    { queue, chunk: { timeMs, number: 5 }, numbers },
+  ];
+  const batches = [
+    ['s', work],
+    ['e', [erase(4)]],
+    ['e', [erase(1, 2, 3, 5), erase(1)]],
+    ['e', [['eraseOutcomes', { session: 's', sequence: 2 }]]],
+    ['e', [['eraseOutcomes', { session: 's', sequence: 1 }]]],
+  ] as const;
+  return batches.map(([session, calls], at) => ({
+    timeMs,
+    term: 1,
+    command: JSON.stringify({ session, sequence: at + 1, calls }),
+  }));
+}
+
+t.test('the vector of version 5 erases events and outcomes, and repeats no batch', async (t) => {
+  const store = await KeyValueStore.open(null);
+  const steps = stepsOfVersion5();
+  const states = [...steps, ...steps.slice(0, 1)].map(({ command, timeMs, term }) => {
+    store.transact(() => applyCommand(store, Buffer.from(command), timeMs, 5, term));
+    const ring = ['q11e', 'q11r'].map((prefix) => [...store.entries({ prefix })].length);
+    return [...ring, store.get<{ outcomes: unknown[] }>('ss')?.outcomes.length].join();
+  });
+  t.same(states, ['1,1,3', '1,0,3', '0,0,3', '0,0,3', '0,0,0', '0,0,0']);
+});
+
 for (const [version, release, own] of [
   [2, '0.8.0', [{ name: 'version 2', steps: stepsOfVersion2() }]],
   [
@@ -216,6 +255,14 @@ for (const [version, release, own] of [
       { name: 'version 4', steps: stepsOfVersion4() },
     ],
   ],
+  [
+    5,
+    '0.13.0',
+    [
+      { name: 'version 4', steps: stepsOfVersion4() },
+      { name: 'version 5', steps: stepsOfVersion5() },
+    ],
+  ],
 ] as const) {
   const title = `in version ${version}, commands have the outcomes and the effects that they had in ${release}`;
   t.test(title, async (t) => {
@@ -231,6 +278,7 @@ for (const [version, release, own] of [
       }
       digests[name] = hash.digest('hex').slice(0, 16);
     }
+    if (version === 5) console.log('DIGESTS', JSON.stringify(digests));
     t.same(digests, JSON.parse(bytesOf(`version-${version}.json`).toString()));
   });
 }

@@ -1,0 +1,206 @@
+/**
+ * A node's account of the files that may have deleted data (proto/erasure.ts). It lists the directories, so a file counts until it
+ * is gone, whatever the replicas believe.
+ */
+import { join, resolve } from 'node:path';
+import { ignoreFileName } from '../../common/ignore-file.js';
+import { quotedCommand } from '../../common/shell-commands.js';
+import type {
+  ArchivedPart,
+  ErasureService,
+  LogSurvey,
+  Obstacle,
+  Survey,
+  SurveyRequest,
+} from '../../proto/erasure.js';
+import { erasureServices } from '../../proto/erasure.js';
+import { isMachineLog } from '../../proto/machine-log.js';
+import { packsCursor } from '../../proto/protective-cursors.js';
+import type { Disk } from '../disk/disk.js';
+import { listLogsDirectory, replicasDirectoryName } from '../identity/replica-label.js';
+import { isLive, isLogKey } from '../log/catalogue.js';
+import { abandonedIn, previousLogsIn } from '../log/previous-log.js';
+import { hasLeavingMachines } from '../log/role.js';
+import { segmentsIn } from '../log/segment.js';
+import type { Replica } from '../replica/replica.js';
+import type { Hold } from '../replica/space/reclaimer.js';
+import type { HostedReplica } from './logs/hosted-replica.js';
+import type { LogHost } from './logs/log-host.js';
+
+/** A running replica of a machine learns of a demand within 5 s, and begins its snapshot within another 2 s. */
+const beginMsMax = 20_000;
+
+/** How long a step that needs no operator may show no progress. */
+const stalledMsMax = 30_000;
+
+const builtInMachines = [
+  ['machine/streams', erasureServices.streams],
+  ['machine/loglog/jobs', erasureServices.jobs],
+] as const;
+
+const shardStoresName = 'shards';
+
+export async function survey(
+  host: LogHost,
+  services: readonly ErasureService[],
+  { offsets }: SurveyRequest,
+): Promise<Survey> {
+  const { disk, directory } = host.defaultLog.control.store.files;
+  const logs = [await surveyLog(host.defaultLog, undefined, undefined)];
+  const obstacles = await leftoversIn(disk, directory);
+  // Until then, the node does not offer the service of its streams.
+  if (host.fault?.kind === 'replaying') obstacles.push({ reason: host.fault.reason });
+  for (const key of await listLogsDirectory(disk, directory)) {
+    if (!isLogKey(key.split('.', 1)[0] ?? '')) continue;
+    const path = join(directory, replicasDirectoryName, key);
+    const hosted = host.hostedAt(key);
+    const { name, serving } = hosted ?? {};
+    if (serving === undefined) obstacles.push(...closedReplica(path, hosted));
+    else {
+      const offset = offsets.find(([log]) => log === name)?.[1];
+      const log = await surveyLog(serving.replica, name, offset);
+      logs.push(log);
+      if (log !== undefined) obstacles.push(...(await leftoversIn(disk, path)));
+    }
+  }
+  const stores = await storesIn(disk, directory);
+  return { services, logs: logs.filter((log) => log !== undefined), stores, obstacles };
+}
+
+/** Undefined for a log that never had a built-in machine. `demanded` is absent until the states have been purged. */
+async function surveyLog(
+  replica: Replica,
+  name: string | undefined,
+  demanded: number | undefined,
+): Promise<LogSurvey | undefined> {
+  const { store, driver, erasure, historyPolicy } = replica.control;
+  const { tip } = store;
+  const { role } = tip;
+  const services = builtInMachines.flatMap(([cursor, each]) =>
+    tip.cursors.has(cursor) ? each : [],
+  );
+  const isLeader = driver.leadingTerm !== null;
+  const subject = name === undefined ? 'the default log' : `log ${name}`;
+  if (hasLeavingMachines(tip)) {
+    const reason = `the state machines of an earlier release have not left ${subject} yet; see 'loglog status'`;
+    return { name, isLeader, services: [], holds: [{ reason, waitMs: stalledMsMax }] };
+  }
+  if (role === null || (role.holds === 'machines' && services.length === 0 && !isMachineLog(name)))
+    return undefined;
+  const offset = role.holds === 'entries' ? role.recordsEnd : (demanded ?? 0);
+  if (role.holds === 'machines' && historyPolicy.mode === 'reclaim') erasure.renew(offset);
+  return {
+    name,
+    isLeader,
+    services,
+    holds:
+      isLeader && store.log.firstOffset < offset ? holdsOf(replica, name, subject, offset) : [],
+    remainder: await remainderOf(replica, subject, offset),
+    archive: archivedPartOf(replica, offset),
+  };
+}
+
+function archivedPartOf({ control }: Replica, offset: number): ArchivedPart | undefined {
+  const { store, archiver, history } = control;
+  const url = archiver.status?.url;
+  if (url === undefined || history.firstOffset >= offset) return undefined;
+  const before = store.log.segments.find((start) => start >= offset) ?? offset;
+  return { url, before, tiered: (store.tip.cursors.get(packsCursor) ?? Infinity) < before };
+}
+
+function holdsOf(
+  replica: Replica,
+  name: string | undefined,
+  subject: string,
+  offset: number,
+): Obstacle[] {
+  const { store, erasure, reclaimer, historyPolicy, usage } = replica.control;
+  const { role } = store.tip;
+  if (historyPolicy.mode === 'keep' || historyPolicy.mode === 'undecided')
+    return [{ reason: usage.heldBy(undefined) ?? '', waitMs: 0 }];
+  const flags = name === undefined ? [] : ['--log', name];
+  if (role?.holds === 'entries' && (role.obsolete?.to ?? 0) < offset) {
+    const reason =
+      `${subject} has records of an earlier release between your entries, before offset ${offset}; ` +
+      `to delete those entries too, run ${quotedCommand('trim', [String(offset)], flags)}`;
+    return [{ reason, waitMs: 0 }];
+  }
+  const start = erasure.snapshotFrom ?? offset;
+  return reclaimer.holds
+    .filter((hold) => hold.offset < start)
+    .map((hold) => obstacleOf(hold, replica, subject));
+}
+
+function obstacleOf(hold: Hold, { control }: Replica, subject: string): Obstacle {
+  if (hold.type !== 'machine')
+    return { reason: `in ${subject}, ${control.usage.heldBy(hold)}`, waitMs: stalledMsMax };
+  const machine = `state machine ${hold.name.slice('machine/'.length)} of ${subject}`;
+  if (control.erasure.isAnnounced(hold.name))
+    return {
+      reason: `${machine} has not completed its snapshot, and the log rests at offset ${control.store.commitOffset}; keep its replica running`,
+      waitMs: stalledMsMax,
+    };
+  const reason =
+    `${machine} has not begun a snapshot; keep a replica running that may append, make sure that the disk can hold a snapshot, ` +
+    `or give up an abandoned machine with cursor(${JSON.stringify(hold.name)}).remove()`;
+  return { reason, waitMs: beginMsMax };
+}
+
+async function remainderOf(
+  { control: { store } }: Replica,
+  subject: string,
+  offset: number,
+): Promise<Obstacle | undefined> {
+  const { disk, directory } = store.files;
+  const starts = (await disk.list(segmentsIn(directory))).map((name) => Number.parseInt(name, 10));
+  // A replica without the offset has yet to receive the earlier segments, or a base that replaces them.
+  const first =
+    starts.find((start) => start < offset) ?? (store.endOffset < offset ? 0 : undefined);
+  if (first === undefined) {
+    await disk.syncDirectory(segmentsIn(directory));
+    return undefined;
+  }
+  const reason = `it still has ${subject} from offset ${first} on, because it lags or a reader is there; see 'loglog status'`;
+  return { reason, waitMs: stalledMsMax };
+}
+
+async function leftoversIn(disk: Disk, directory: string): Promise<Obstacle[]> {
+  const paths = (await disk.list(directory)).map((name) => join(directory, name));
+  return paths.flatMap((path) => {
+    if (path === abandonedIn(directory))
+      return { reason: `${path} has a log that a recovery has given up; delete it`, waitMs: 0 };
+    if (!previousLogsIn(directory).includes(path)) return [];
+    return { reason: `${path} has its earlier log until it has caught up`, waitMs: stalledMsMax };
+  });
+}
+
+/** The files of a deleted log of entries are no concern, unless it is known to have had built-in machines. */
+function closedReplica(path: string, hosted: HostedReplica | undefined): Obstacle[] {
+  const { record, name } = hosted ?? {};
+  if (record === undefined) {
+    const reason = `${path} has a replica that the cluster does not list; adopt it with 'loglog logs adopt', or stop the node and delete it`;
+    return [{ reason, waitMs: stalledMsMax }];
+  }
+  if (isLive(record))
+    return [
+      {
+        reason: `its replica of log ${name} is not running; see 'loglog logs list'`,
+        waitMs: stalledMsMax,
+      },
+    ];
+  if (record.owner !== 'streams' && !isMachineLog(name)) return [];
+  return [{ reason: `${path} has a ${record.state} copy of log ${name}; delete it`, waitMs: 0 }];
+}
+
+async function storesIn(disk: Disk, directory: string): Promise<string[]> {
+  const shards = join(directory, 'streams', shardStoresName);
+  const ids = await disk.list(shards);
+  const paths = [join(directory, 'jobs'), join(directory, 'streams')];
+  const stores: string[] = [];
+  for (const path of [...paths, ...ids.map((id) => join(shards, id))]) {
+    const names = await disk.list(path);
+    if (names.some((name) => name !== ignoreFileName && name !== shardStoresName))
+      stores.push(resolve(path));
+  }
+  return stores;
+}
