@@ -1,10 +1,16 @@
 /** The consumers that are running. A shutdown and the closing of a client let them save their progress. */
+import type { CallOptions } from '../../common/call-scope.js';
 import { sharedAcrossCopies } from '../../proto/copies.js';
 import type { ClusterView, Environment } from '../cluster/cluster-view.js';
-import type { Consumer } from './consumer.js';
 
 /** How long a shutdown waits for the current entries, as it does for running jobs. */
 const shutdownMsMax = 30_000;
+
+interface Consumer {
+  readonly cluster: ClusterView;
+  readonly ended: Promise<unknown>;
+  stop(limits: CallOptions): Promise<unknown>;
+}
 
 export class RunningConsumers {
   isShuttingDown = false;

@@ -32,7 +32,10 @@ export const token: Syntax<string> = { ...text, type: optionTypes.token };
 export const boolean: Syntax<boolean> = { type: optionTypes.flag, parse: parseSwitch };
 export const object: Syntax<never> = { type: optionTypes.object };
 export const wholeNumber: Syntax<number> = {
-  type: optionTypes.number,
+  type: {
+    what: 'a whole number',
+    accepts: (value) => Number.isSafeInteger(value) && Number(value) >= 0,
+  },
   parse: values.parseWholeNumber,
 };
 export const size: Syntax<number> = { type: optionTypes.number, parse: values.parseBytes };

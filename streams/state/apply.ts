@@ -136,15 +136,8 @@ function applyDecoded(
   if (version < feedsVersion && (command.op === 'feed' || 'asAppend' in command))
     return notUpgraded;
   switch (command.op) {
-    case 'pack': {
-      // Removals before version 4, or before tiering, were not recorded.
-      const isUnrecorded = lastRemoval(store) === undefined;
-      if (version >= limitsVersion && (isUnrecorded || hasRemovedItem(store, command)))
-        noteRemoved(store, offset);
-      // Before tiering is enabled, no cursor protects the pack from trimming.
-      const freed = isTiered(store) ? applyPack(store, command, bytes, offset) : 0;
-      return { reply: done, changed: [], addedBytes: -freed, packer: command.packer };
-    }
+    case 'pack':
+      return applyPackCommand({ store, offset, version }, command, bytes);
     case 'consumer':
     case 'checkpoint':
     case 'bind':
@@ -191,6 +184,20 @@ function applyDecoded(
         return isSweep ? { ...applied, isSweep } : applied;
       });
   }
+}
+
+function applyPackCommand(
+  { store, offset, version }: Pick<Required<Given>, 'store' | 'offset' | 'version'>,
+  command: Extract<AnyCommand, { op: 'pack' }>,
+  bytes: Buffer,
+): Applied {
+  // Removals before version 4, or before tiering, were not recorded.
+  const isUnrecorded = lastRemoval(store) === undefined;
+  if (version >= limitsVersion && (isUnrecorded || hasRemovedItem(store, command)))
+    noteRemoved(store, offset);
+  // Before tiering is enabled, no cursor protects the pack from trimming.
+  const freed = isTiered(store) ? applyPack(store, command, bytes, offset) : 0;
+  return { reply: done, changed: [], addedBytes: -freed, packer: command.packer };
 }
 
 function hasLease(command: AnyCommand): boolean {

@@ -7,7 +7,6 @@
  */
 import type { KeyValues } from '../../machine/store/key-values.js';
 import { rawOf } from '../../machine/store/key-values.js';
-import type { RestoredCommand } from './stream-command.js';
 
 const lineagesKey = 'lineages';
 
@@ -16,6 +15,14 @@ const firstShiftMax = 2 ** 28;
 
 /** A restore raises the shift by less than twice this. Ids stay exact for more than 60,000 consecutive restores. */
 const restoreShiftMin = 2 ** 36;
+
+/** A restore or recovery appends it, at whichever version the machine has (lineages.ts). */
+export interface RestoredCommand {
+  readonly op: 'restored';
+  readonly lineage: number;
+  /** The log offset at which the surviving history ends. */
+  readonly end: number;
+}
 
 export interface Lineage {
   /** The log offset from which the commands belong to it. */

@@ -3,6 +3,7 @@ import { streamAppends } from '../../proto/buffer-owners.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { GroupCommand } from './group-commands.js';
 import type { WorkCommand } from './leases.js';
+import type { RestoredCommand } from './lineages.js';
 import type { ProducerRequest, StreamError, CreateRequest } from './stream-record.js';
 
 export const machineName = 'streams';
@@ -27,14 +28,6 @@ export interface Ticketed {
 export interface RevokeCommand {
   readonly op: 'revoke';
   readonly revoked: Ticket;
-}
-
-/** A restore or recovery appends it, at whichever version the machine has (lineages.ts). */
-export interface RestoredCommand {
-  readonly op: 'restored';
-  readonly lineage: number;
-  /** The log offset at which the surviving history ends. */
-  readonly end: number;
 }
 
 /** Machine version 6: adds or removes the feed of a prefix. */

@@ -42,10 +42,10 @@ export interface ConsumeOptions extends WorkerOptions {
   /** The path prefix of the streams that the group consumes. */
   readonly prefix: string;
   /**
-   * Where a new group begins: at the `start` (the default), or `now` to skip existing data. An existing group keeps
-   * its positions.
+   * Where a new group begins: at the `start` (the default), or at the `end` to skip existing data. `now` equals `end`.
+   * An existing group keeps its positions.
    */
-  readonly from?: 'start' | 'now' | undefined;
+  readonly from?: 'start' | 'end' | 'now' | undefined;
   /** At the attempt limit, `park` (the default) stops the stream, and `skip` makes the append a dead letter. */
   readonly onFailure?: 'park' | 'skip' | undefined;
   /** Trims each stream up to the offset that all of its groups have acknowledged. False by default. */
@@ -82,7 +82,7 @@ export const workerTypes: OptionTypes<WorkerOptions> = {
 
 export const consumeTypes: OptionTypes<ConsumeOptions> = {
   prefix: optionTypes.text,
-  from: oneOf('start', 'now'),
+  from: oneOf('start', 'end', 'now'),
   onFailure: oneOf('park', 'skip'),
   trim: optionTypes.flag,
   concurrency: integerType(1, concurrencyMax),

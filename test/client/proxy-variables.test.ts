@@ -62,7 +62,7 @@ t.test('the advice names the variable, and never its password', async (t) => {
 });
 
 t.test('no text in a variable throws', async (t) => {
-  const text = fc.string({ unit: fc.constantFrom(...'01a.:/-[]%@*, ') });
+  const text = fc.string({ unit: fc.constantFrom(...'01a.:/-[]%@*, '.split('')) });
   const host = fc.constantFrom('a.a', '10.0.0.1', 'fd00::1');
   const property = fc.property(host, text, text, (host, http_proxy, no_proxy) => {
     chooseProxy({ host, port: 1 }, false, { http_proxy, no_proxy });

@@ -20,6 +20,7 @@ const samples: readonly (readonly [flags: RegExp, text: string])[] = [
   [/host:port/, '7600'],
   [/<duration>/, '1h30m'],
   [/<(bytes|size)>/, '1.5GB'],
+  [/<number>/, '17'],
   [/<url>/, 's3://bucket/prefix'],
   [/<(file|directory)>/, '~/x'],
   [/</, ' name '],

@@ -68,8 +68,8 @@ export const healthMutations: readonly Mutation[] = [
     ['isFirstReply && this.#seeds.includes', 'this.#seeds.includes', 'Discovery'],
   ),
   breaks(avoids, 'idle-client-uninformed', 'learns of new members only when it makes a call', [
-    'this.environment.backgroundTimers?.after',
-    'undefined?.after',
+    'this.environment.backgroundTimers?.after(delayMs, this.#checkMembers)',
+    'undefined',
     'ClusterView',
   ]),
   breaks(progress, 'slow-page-abandoned', 'restarts a page that is still arriving', [

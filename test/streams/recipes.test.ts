@@ -1,4 +1,4 @@
-/** Every consumer of the manual, as it is printed, handles each job: in bulk appends, after a time without workers, and after a crash. */
+/** Every consumer group of the manual, as it is printed, handles each job: in bulk appends, after a time without workers, and after a crash. */
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { compileFunction } from 'node:vm';
@@ -18,7 +18,7 @@ const recipes = [
     [...readText(page).matchAll(/^```js\n([^]*?)^```$/gm)].map(([, code = '']) => ({ page, code })),
   ),
   { page: 'the job queue example', code: readText('examples/job-queue/queue.js') },
-].filter(({ code }) => code.includes('.consume('));
+].filter(({ code }) => code.includes('streams.consume('));
 
 interface Consumer {
   readonly name: string;

@@ -42,7 +42,10 @@ function listCommand(): Command {
       'List the cursors of a log with their offsets and their lag. Without --log, also list the cursors of state machines and the consumers of every named log. Names that begin with machine/ mark snapshots, and their lag is normal. Their offsets are those of the log _machines.',
     )
     .addOption(timeoutOption('the request', '10s'))
-    .addHelpText('after', examples('loglog cursors', 'loglog cursors --json | jq .cursors'))
+    .addHelpText(
+      'after',
+      examples('loglog cursors list', 'loglog cursors list --json | jq .cursors'),
+    )
     .action((options: ClusterOptions & JsonOption) =>
       withClient(options, async (client) => {
         const { cursors, others } = await listCursors(client, options);

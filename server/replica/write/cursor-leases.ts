@@ -155,9 +155,9 @@ export class CursorLeases {
     return leaseLeftMs > 0 ? { leaseLeftMs, ...(process !== undefined && { process }) } : undefined;
   }
 
-  #renew({ name, session, leaseMs, process = '' }: HoldCursorRequest): void {
+  #renew({ name, session, leaseMs, process: label = '' }: HoldCursorRequest): void {
     const expiresAtMs = this.#parts.clock.monotonicMs() + leaseMs;
-    this.#leases.set(name, { session, expiresAtMs, process: process.slice(0, reportLengthMax) });
+    this.#leases.set(name, { session, expiresAtMs, process: label.slice(0, reportLengthMax) });
   }
 
   /** A failure outlasts its reporter, so that a restart of the consumer does not hide it. */
