@@ -1,6 +1,5 @@
 /** `loglog recover`: rebuilds a cluster from one surviving node. */
 import { Command } from 'commander';
-import { existsSync } from 'node:fs';
 import { access } from 'node:fs/promises';
 import { join } from 'node:path';
 import { systemClock, systemRandom } from '../../common/system.js';
@@ -43,7 +42,6 @@ import {
 } from '../shared/log-selection.js';
 import { describeError, printLines, warn } from '../shared/output.js';
 import { parsePath } from '../../common/paths.js';
-import { warnOfStreamOffsets } from '../shared/stream-offsets.js';
 
 const archiveTimeoutMs = 30_000;
 
@@ -122,7 +120,6 @@ async function recover(options: RecoverCommandOptions): Promise<void> {
   if (namedLogOf(options) === undefined)
     await report(await recoverNode(environment, data, id, clusterName, { acceptPartial }), options);
   for (const each of named) await report(each, options);
-  if (existsSync(join(data, 'streams'))) warnOfStreamOffsets();
   // This loads the state machines, which --help does not need.
   const { adoptMachineLog, adoptReplicas } = await import('../../embed/restored.js');
   const node = { data, id, clusterName };

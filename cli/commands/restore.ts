@@ -3,7 +3,6 @@ import { Command } from 'commander';
 import { isUrl } from '../../common/parse/archive-url.js';
 import { parseTimeOrAge } from '../../common/parse/time.js';
 import { parsePath } from '../../common/paths.js';
-import { isShardName } from '../../common/stream-names.js';
 import { LogLogError } from '../../proto/errors.js';
 import { machineLogName } from '../../proto/machine-log.js';
 import type {
@@ -28,7 +27,6 @@ import {
 import { printLines, warn, withProgress } from '../shared/output.js';
 import { logsIn, sourceEnvironment } from '../shared/stored-logs.js';
 import { checkBackupPath, isNamedLog, prepareDestination } from './restore/paths.js';
-import { warnOfStreamOffsets } from '../shared/stream-offsets.js';
 
 interface RestoreCommandOptions extends JsonOption, LogSelection {
   readonly data?: string;
@@ -113,7 +111,6 @@ async function restore(source: string, options: RestoreCommandOptions): Promise<
     if (isAdopted) await restoreRoutes(request, warn);
     await beforeOpening();
     if (!json && !isAdopted) await printLines(adoptionAdvice(log));
-    if (isShardName(log) || log === machineLogName) warnOfStreamOffsets();
     return;
   }
   const outcome = await restoreDirectory(
@@ -127,8 +124,6 @@ async function restore(source: string, options: RestoreCommandOptions): Promise<
       'see the warnings above, and repeat the command; to start without those logs, repeat it with --accept-partial',
     );
   await reportDirectory(options, request, outcome, origin?.lastTimeMs);
-  // Unless the stores were rebuilt, it is unknown whether there are streams.
-  if (outcome.contents?.application?.streams !== 0) warnOfStreamOffsets();
 }
 
 function namesNode({ data, id, clusterName }: RestoreCommandOptions): boolean {

@@ -12,7 +12,7 @@ const timeoutMs = 3000;
 
 /** Prints one line when `check` begins to fail, and one when it passes again, until the signal is aborted. Never rejects. */
 export async function reportOutages(
-  subject: 'log' | 'stream',
+  subject: 'log' | 'stream' | 'feed',
   check: (limits: CallOptions) => Promise<unknown>,
   signal: AbortSignal,
 ): Promise<void> {

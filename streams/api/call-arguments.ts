@@ -327,6 +327,12 @@ export function checkedPath(path: string): string {
   throw invalid(`the stream path exceeds the limit of ${textBytesMax} bytes`);
 }
 
+/** A consumer group or feed with a pattern as its prefix would wait forever. */
+export function checkNotPattern(prefix: string): void {
+  if (/(^|[/.])[*>#]+$/.test(prefix))
+    throw invalid(`a prefix is not a pattern, got ${shown(prefix)}; use one such as 'orders/'`);
+}
+
 /** The protocol's spelling of an offset. */
 export function protocolOffset(value: string): string {
   return value === 'start' ? '-1' : value === 'end' ? 'now' : value;

@@ -20,7 +20,7 @@ import { asArray } from '../state/json-messages.js';
 import { textBytesMax } from '../state/stream-limits.js';
 import { offsetToken } from '../state/stream-record.js';
 import type { StreamPosition } from './call-arguments.js';
-import { invalid } from './call-arguments.js';
+import { checkNotPattern, invalid } from './call-arguments.js';
 import { callError, throwCallError } from './call-errors.js';
 import { throughOutages } from './direct-reads.js';
 
@@ -108,6 +108,7 @@ export async function findFeed<Message>(
 function checkedPrefix(name: string): string {
   if (typeof name !== 'string')
     throw invalid(`the prefix of a feed must be a string such as 'orders/', got ${shown(name)}`);
+  checkNotPattern(name);
   const prefix = name.length > textBytesMax ? name : canonicalName(name);
   if (prefix.length > textBytesMax)
     throw invalid(`the prefix of a feed exceeds the limit of ${textBytesMax} bytes`);

@@ -26,7 +26,6 @@ const at = (path: string): string => join(root, path);
 const modeOf = async (path: string) => (await stat(at(path))).mode & 0o777;
 const copy = (from: string, to: string) => cp(at(from), at(to), { recursive: true });
 const names = '--id n1 --cluster-name loglog';
-const onlyOffsetsWarning = /^warning: stream offsets .* from offset -1\n$/;
 process.umask(0o022);
 await chmod(root, 0o755);
 
@@ -97,7 +96,7 @@ t.test('spelling out the defaults restores every log', async (t) => {
   t.same(JSON.parse(withAll.stdout), { ...JSON.parse(stdout), directory: 'spelled-all' });
   t.same(await ordersIn('spelled-all'), ['tea']);
   await t.rejects(loglog('logs adopt --all --replace --data spelled-all'), /omit this command/);
-  t.match(stderr, onlyOffsetsWarning);
+  t.equal(stderr, '');
   t.same(await ordersIn('spelled'), ['tea']);
 
   await order('spelled', 'undone');
@@ -134,7 +133,7 @@ t.test(
   async (t) => {
     await copy('first', 'earlier');
     await rm(at('earlier/sites'));
-    t.match((await loglog(`restore earlier --data whole ${names}`)).stderr, onlyOffsetsWarning);
+    t.equal((await loglog(`restore earlier --data whole ${names}`)).stderr, '');
     await rm(at('earlier/logs/orders'), { recursive: true });
     await t.rejects(loglog(`restore earlier --data stepwise ${names}`), /--accept-partial/);
     await loglog(`restore earlier --data stepwise ${names} --accept-partial`);
@@ -250,7 +249,7 @@ t.test('volume snapshots and the application share one backup', async (t) => {
   }
   await inApplication('shop', () => loglog('backup nightly --data shop'));
   t.match((await loglog('backup nightly --data monday')).stdout, '; 0 B copied');
-  t.match((await loglog('restore nightly --data staging')).stderr, onlyOffsetsWarning);
+  t.equal((await loglog('restore nightly --data staging')).stderr, '');
   t.same(await ordersIn('staging'), ['tea', 'monday', 'tuesday']);
 });
 
@@ -327,13 +326,10 @@ t.test('the operator and the reader learn that a saved stream offset is lost', a
   const { nextOffset: from } = await inApplication('chats', ({ streams }) =>
     streams.append('chat', 'lost'),
   );
-  t.match((await loglog('restore of-chats --data rewound')).stderr, onlyOffsetsWarning);
+  t.equal((await loglog('restore of-chats --data rewound')).stderr, '');
   await t.rejects(
     inApplication('rewound', ({ streams }) => streams.read('chat', { from }).next()),
     { code: 'INVALID_ARGUMENT', message: /restored or recovered, read again from -1/ },
   );
-  t.match(
-    (await loglog('recover --data chats --id n1 --accept-loss-of loglog')).stderr,
-    onlyOffsetsWarning,
-  );
+  t.equal((await loglog('recover --data chats --id n1 --accept-loss-of loglog')).stderr, '');
 });

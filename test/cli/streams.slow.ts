@@ -1,6 +1,6 @@
 /** `loglog streams list`, `append`, `tail`, `delete` and `shard`, and the records of streams in the log. */
 import t from 'tap';
-import { messageLines } from '../../cli/commands/streams/stream-data.js';
+import { messageLines } from '../../cli/commands/streams/stream-messages.js';
 import { internal } from '../../client/internal.js';
 import { Streams } from '../../index.js';
 import { EmbeddedCluster, until } from '../support/embedded-cluster.js';
@@ -166,4 +166,40 @@ t.test('tail -n prints the last appends, and follows only on request', async (t)
     [['-n', '1', '--consumer', 'c'], 'cannot be used with'],
   ] as const)
     t.match(await shell.run([...command, ...flags]), { status: 2, stderr });
+});
+
+t.test('tail --feed prints and follows a feed, and never adds one', async (t) => {
+  const tail = ['streams', 'tail', '--feed', 'carts/'];
+  for (let run = 0; run < 2; run += 1)
+    t.match(await shell.run(tail), { status: 1, stderr: "'carts/' has no feed" });
+  await using streams = await Streams.open(node);
+  await streams.feed('carts/');
+  await shell.lines(
+    'streams',
+    'append',
+    'carts/2',
+    '--create',
+    'application/json',
+    '{"id": 12345678901234567890}',
+    '2',
+  );
+  await streams.append('carts/1', 'a\u001b\r\nb\n', { expect: null });
+  const lines = [
+    'carts/2\t{"id":12345678901234567890}',
+    'carts/2\t2',
+    'carts/1\ta\\u001b',
+    'carts/1\tb',
+  ];
+  t.same(await shell.lines(...tail, '--no-follow'), lines);
+  t.same(await shell.lines(...tail, '-n', '1'), lines.slice(2));
+  const objects = await shell.lines(...tail, '--no-follow', '--json');
+  t.match(objects[0], '"messages":[{"id"');
+  t.match(objects[0], '12345678901234567890');
+  const last = JSON.parse(objects.at(-1) ?? '');
+  t.match(last, { path: 'carts/1', time: /^\d{4}-/, base64: btoa('a\u001b\r\nb\n') });
+  const follower = shell.start([...tail, '--from', last.position]);
+  t.teardown(() => void follower.kill());
+  await streams.append('carts/2', [3]);
+  t.same((await new Printed(follower).match(/^carts.*/))[0], 'carts/2\t3');
+  t.match(await shell.run([...tail, '--from', '17']), { stderr: 'position' });
 });

@@ -291,6 +291,7 @@ export const areas: readonly Area[] = [
       'streams/reducers.test.js',
       'streams/sessions.test.js',
       'simulation/streams/last-appends.slow.js',
+      'simulation/streams/feeds.slow.js',
     ],
   },
   {

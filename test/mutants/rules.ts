@@ -122,6 +122,8 @@ export const rules = {
   'growth is admitted': 'for every machine of a log, unless the command is marked as freeing space',
   'a store returns what was written': 'or an error; damage never reaches a snapshot',
   'shards are invisible': 'each stream is on one log, and behaves the same through every gateway',
+  'a feed has each append once': 'in commit order, until it is deleted, trimmed or expired',
+  'a restore makes no reader skip': 'a stream offset or position of the lost history is refused',
   'pages from the end are exact': 'they have the last appends, and join without gaps or repeats',
   'a stream has one worker at a time': 'only its current lease moves a position',
   'every append is delivered': 'promptly and in order, until its group has acknowledged it',

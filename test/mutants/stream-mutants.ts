@@ -1,12 +1,33 @@
-/** Faults in shards, reducers and reads from the end. */
+/** Faults in shards, reducers, feeds and reads from the end. */
 import type { Mutation } from './mutation.js';
 import { breaks } from './mutation.js';
 
 const shards = 'shards are invisible';
 const reducers = 'trims preserve reduced state';
 const pages = 'pages from the end are exact';
+const feeds = 'a feed has each append once';
+const restores = 'a restore makes no reader skip';
 
 export const streamMutations: readonly Mutation[] = [
+  breaks(feeds, 'feed-keeps-deleted', 'returns the appends of a deleted stream', [
+    'if (position === undefined) continue;',
+    'continue;',
+    'noteShortened',
+  ]),
+  breaks(feeds, 'feed-repeats-earlier', 'returns indexed appends again as earlier ones', [
+    '(key === undefined ? undefined : store.get(key)) ?? stream.tail',
+    'stream.tail',
+    'earlierRange',
+  ]),
+  breaks(restores, 'restore-unshifted', 'reuses the ids of lost commands', [
+    'restoreShiftMin + (lineage % restoreShiftMin)',
+    '0',
+    'applyRestored',
+  ]),
+  breaks(restores, 'offset-unchanged', 'continues a stream under its old id after a restore', [
+    'offsetIdAt(stream, Infinity) < step.restoredId',
+    'false',
+  ]),
   breaks(
     shards,
     'create-under-route',

@@ -20,7 +20,8 @@ export class LocalStreams {
   timeMs = 1_000_000;
   /** The Raft term of the next command. Without one, no outages are recorded. */
   term: number | undefined;
-  #offset = 0;
+  /** That of the last command. */
+  offset = 0;
   readonly #packs = new Map<number, Buffer>();
 
   static async open(version: number): Promise<LocalStreams> {
@@ -50,7 +51,7 @@ export class LocalStreams {
 
   applyEntry(command: Buffer): Applied {
     const { store, version, term } = this;
-    const at = { offset: (this.#offset += 1), time: new Date(this.timeMs), term };
+    const at = { offset: (this.offset += 1), time: new Date(this.timeMs), term };
     return store.transact(() => applyCommand({ command, store, version, ...at }));
   }
 
@@ -73,7 +74,7 @@ export class LocalStreams {
     let applied = this.apply({ op: 'tier' });
     for (const { item, chunk } of [...hotItems(this.store, path, Infinity)]) {
       applied = this.apply({ op: 'pack', packer: 1, items: [item] }, chunk);
-      this.#packs.set(this.#offset, chunk);
+      this.#packs.set(this.offset, chunk);
     }
     return applied;
   }

@@ -67,3 +67,19 @@ function causeIn(text: string): string {
   if (text.endsWith(',') && isJson(text.slice(0, -1))) return 'remove the comma at its end';
   return 'each line must be one JSON value, with strings in double quotes, and no comments, code fences or trailing commas';
 }
+
+/** Splits a JSON array without parsing it, which would round large numbers. */
+export function messageLines(array: Buffer): string {
+  let depth = 0;
+  let isString = false;
+  const lines = array
+    .toString('utf8', 1, array.length - 1)
+    .replace(/\\.|["[\]{},]|\s+/g, (token) => {
+      if (token === '"') isString = !isString;
+      if (isString) return token;
+      if (token === '[' || token === '{') depth += 1;
+      if (token === ']' || token === '}') depth -= 1;
+      return token === ',' && depth === 0 ? '\n' : token.trim();
+    });
+  return `${lines}\n`;
+}

@@ -3,14 +3,31 @@ import t from 'tap';
 import { connect } from '../../../index.js';
 import { ProcessCluster } from '../../support/process-cluster.js';
 import { Printed, resultOf } from '../../cli/shell.js';
+import { readText } from '../../project/repository.js';
 import { runExample } from './run-example.js';
 
-t.test('event-sourcing: of two withdrawals at the same time, one goes through', async (t) => {
-  const child = await runExample(t, 'event-sourcing/account.js');
-  const { status, stdout, stderr } = await resultOf(child);
-  t.equal(stderr, '');
-  t.equal(status, 0);
-  t.equal(stdout.toString(), 'withdrawn: 70\nrejected: 70 is more than 30\nbalance: 30\n');
+t.test('event-sourcing: the README holds, and of two rival events one is stored', async (t) => {
+  const child = await runExample(t, 'event-sourcing/server.js', {
+    env: { PORT: '0', PGHOST: undefined },
+  });
+  const [, server = ''] = await new Printed(child).match(/^open (http.*)/);
+  const call = async (method: string, path: string) =>
+    (await fetch(server + path, { method })).text();
+  const readme = readText('examples/event-sourcing/README.md');
+  const commands = [...readme.matchAll(/^curl (?:-X (\w+) )?'?http:[^ ]*:8080([^'\n]*)/gm)];
+  let printed = '';
+  for (const [, method = 'GET', path = ''] of commands) printed += await call(method, path);
+  t.equal(printed, `${/^```text\n([^]*?)^```/m.exec(readme)?.[1]}erased\n`);
+  t.equal(await call('GET', '/orders/7/17'), 'no such order\n');
+
+  const rivals = async (...events: string[]) =>
+    (await Promise.all(events.map((event) => call('POST', `/orders/8/1/${event}`)))).filter(
+      (reply) => !reply.includes('cannot'),
+    );
+  t.same(await rivals('placed?address=a', 'placed?address=b'), ['placed\n']);
+  await call('POST', '/orders/8/1/paid');
+  t.equal((await rivals('shipped', 'cancelled')).length, 1);
+  t.equal(JSON.parse(await call('GET', '/orders/8/1')).length, 3);
 });
 
 t.test('key-value: a value is replaced only if its version is known', async (t) => {

@@ -95,7 +95,7 @@ for (const [name, { status, skip, write, read }] of Object.entries(features)) {
       await site.attempt(`${restore} --data node --id n1 --cluster-name drill --accept-partial`),
       {
         status: 0,
-        stderr: /the log is restored, but .*loglog verify.*logs adopt --all.*stream offsets/s,
+        stderr: /the log is restored, but .*loglog verify.*logs adopt --all/s,
       },
       'a partial restore does not depend on the stores',
     );

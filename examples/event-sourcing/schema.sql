@@ -1,0 +1,13 @@
+-- Replicas that start together create the tables one after the other.
+SELECT pg_advisory_xact_lock(hashtext('orders'));
+
+CREATE TABLE IF NOT EXISTS orders (
+  path text PRIMARY KEY,
+  address text NOT NULL,
+  status text NOT NULL,
+  changed timestamptz NOT NULL
+);
+
+CREATE TABLE IF NOT EXISTS projections (name text PRIMARY KEY, position text NOT NULL);
+
+INSERT INTO projections VALUES ('orders', 'start') ON CONFLICT DO NOTHING;
