@@ -125,13 +125,13 @@ function streamDetails(command: StreamCommand, bytes: Buffer): object {
       };
     }
     case 'append': {
-      const { producer, ifMatch: expect, trimBefore, closes, error } = command;
+      const { producer, ifMatch, isFirst, trimBefore, closes, error } = command;
       const { id, epoch, sequence = command.sequence } = producer ?? {};
       return {
         producer: id,
         epoch,
         sequence,
-        expect,
+        expect: isFirst ? 'null' : ifMatch,
         trimBefore,
         close: closes || undefined,
         error,

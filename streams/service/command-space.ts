@@ -17,7 +17,7 @@ export function freesSpace(command: AnyCommand, bytes: Buffer, store: KeyValues)
       return true;
     // It trims, closes, or renews a lease.
     case 'append':
-      return command.closes || !addsProducer(command);
+      return !command.isFirst && (command.closes || !addsProducer(command));
     // It precedes a trim, and stands in for the trimmed messages.
     case 'checkpoint':
       return true;

@@ -55,8 +55,9 @@ function hasSameSettings(one: AppendCommand, other: AppendCommand): boolean {
 }
 
 function isUnconditional(command: AppendCommand): boolean {
-  const { closes, producer, sequence, ifMatch, trimBefore, resolved, leaseMs } = command;
+  const { closes, producer, sequence, ifMatch, isFirst, trimBefore, resolved, leaseMs } = command;
   return (
-    !closes && (producer ?? sequence ?? ifMatch ?? trimBefore ?? resolved ?? leaseMs) === undefined
+    !closes &&
+    (producer ?? sequence ?? ifMatch ?? isFirst ?? trimBefore ?? resolved ?? leaseMs) === undefined
   );
 }

@@ -122,7 +122,10 @@ function applyDecoded(
   if (version >= limitsVersion && term !== undefined)
     noteTerm(store, term, timeMs, hasLease(command));
   const isSweep = command.op === 'touch' && command.path === sweepCommand.path;
-  if (version >= feedsVersion && command.op === 'create') beginFirstLineage(store, offset, timeMs);
+  const hasFirst = hasFirstAppend(command);
+  if (version < feedsVersion && (hasFirst || command.op === 'feed')) return notUpgraded;
+  if (version >= feedsVersion && (hasFirst || command.op === 'create'))
+    beginFirstLineage(store, offset, timeMs);
   const withSweep = (work: (step: Step) => Applied): Applied => {
     const step = stepAt(store, version, offset, timeMs, bytes);
     sweepBefore(step, isSweep);
@@ -133,8 +136,6 @@ function applyDecoded(
     if (step.feeds !== undefined) compactFeeds(step, isSweep, step.feeds.addedPages);
     return isWriter ? { ...applied, leases: writerLeases(store, step.changed) } : applied;
   };
-  if (version < feedsVersion && (command.op === 'feed' || 'asAppend' in command))
-    return notUpgraded;
   switch (command.op) {
     case 'pack':
       return applyPackCommand({ store, offset, version }, command, bytes);
@@ -200,6 +201,11 @@ function applyPackCommand(
   return { reply: done, changed: [], addedBytes: -freed, packer: command.packer };
 }
 
+function hasFirstAppend(command: AnyCommand): boolean {
+  if (command.op === 'batch') return command.settings.some(({ isFirst }) => isFirst);
+  return 'isFirst' in command;
+}
+
 function hasLease(command: AnyCommand): boolean {
   if (command.op === 'batch') return command.settings.some(({ leaseMs }) => leaseMs !== undefined);
   return 'leaseMs' in command;
@@ -252,8 +258,10 @@ function applyExtended(store: KeyValues, command: ExtendedCommand, version: numb
 
 function applyBatch(step: Step, batch: BatchCommand, sessions: Sessions | undefined): Applied {
   let addedBytes = 0;
-  const replies = appendsIn(batch, step.bytes).map(({ command, bytes }) => {
-    const reply = sessions?.refusalOf(command) ?? replyTo({ ...step, bytes }, command);
+  const replies = appendsIn(batch, step.bytes).map(({ command, bytes }, index) => {
+    // Offsets count bytes, and each item takes several, so the id stays below that of the next command.
+    const id = command.isFirst ? step.id + index : step.id;
+    const reply = sessions?.refusalOf(command) ?? replyTo({ ...step, id, bytes }, command);
     sessions?.record(command, reply);
     if (isAccepted(reply)) addedBytes += bytes.length;
     return reply;

@@ -49,7 +49,7 @@ import {
 /** The depth of forks is limited because a read walks the whole chain of sources. */
 const forksNestedMax = 64;
 
-const contentTypeDefault = 'application/octet-stream';
+export const contentTypeDefault = 'application/octet-stream';
 
 type Mutable<Type> = { -readonly [Key in keyof Type]: Type[Key] };
 
@@ -99,6 +99,7 @@ function carryOut(step: Step, command: StreamCommand, found: StreamRecord | unde
     case 'create':
       return create(step, command);
     case 'append':
+      if (command.isFirst) return appendFirst(step, command, found);
       return append(step, command, existing(found));
     case 'touch':
       return { code: 'DONE', stream: touch(step, command, existing(found)) };
@@ -155,7 +156,16 @@ function leaseUntil(
   return totalMs === undefined ? { leaseEndMs } : { leaseEndMs, outagesMs: totalMs };
 }
 
-function create(step: Step, command: CreateCommand): Reply {
+function appendFirst(step: Step, command: AppendCommand, found: StreamRecord | undefined): Reply {
+  const { path, contentType, closes: isClosed, sequence } = command;
+  if (found?.isGone === false) {
+    const message = 'the stream already exists; read it, and pass its nextOffset as expect';
+    throw new Rejected('CONDITION_FAILED', message, { stream: found });
+  }
+  return create(step, { op: 'create', path, contentType, isClosed }, sequence);
+}
+
+function create(step: Step, command: CreateCommand, sequence?: string): Reply {
   const { store, timeMs, id, isLimitsVersion } = step;
   const {
     op: _,
@@ -164,15 +174,10 @@ function create(step: Step, command: CreateCommand): Reply {
     contentType: wanted,
     isClosed,
     leaseMs,
-    asAppend,
     ...wish
   } = command;
   if (isLimitsVersion) checkLimits(command);
   const found = streamAt(store, path);
-  if (found?.isGone === false && asAppend !== undefined) {
-    const message = 'the stream already exists; read it, and pass its nextOffset as expect';
-    throw new Rejected('CONDITION_FAILED', message, { stream: found });
-  }
   if (found !== undefined) return createAgain(found, command, isLimitsVersion);
   const source = wish.source === undefined ? undefined : sourceOf(store, command, wish.source);
   const contentType = wanted ?? source?.stream.contentType ?? contentTypeDefault;
@@ -208,7 +213,7 @@ function create(step: Step, command: CreateCommand): Reply {
     producers: 0,
     ...(leaseMs !== undefined && leaseUntil(store, timeMs + leaseMs)),
     ...limits,
-    ...(asAppend?.sequence !== undefined && { sequence: asAppend.sequence }),
+    ...(sequence !== undefined && { sequence }),
   };
   if (bytes.length > 0) step.feeds?.add(path, record, bytes);
   if (!isLimitsVersion) scheduleExpiry(store, path, record);

@@ -45,8 +45,6 @@ export interface CreateCommand extends CreateRequest {
   readonly isClosed: boolean;
   /** Machine version 3: starts a writer's lease. */
   readonly leaseMs?: number | undefined;
-  /** Machine version 6: the command is the first append of a stream, and fails if the stream exists. */
-  readonly asAppend?: Pick<AppendCommand, 'sequence'> | undefined;
   /** The cut in the source. */
   readonly resolved?: ResolvedPosition | undefined;
 }
@@ -61,6 +59,8 @@ export interface AppendCommand extends Ticketed {
   readonly sequence?: string | undefined;
   /** The offset at which the stream must end. */
   readonly ifMatch?: string | undefined;
+  /** Machine version 6: creates the stream, and fails if it exists. */
+  readonly isFirst?: true | undefined;
   /** Trims everything before this offset. */
   readonly trimBefore?: string | undefined;
   /** Machine version 3: starts or renews a writer's lease, or ends it if 0. */

@@ -1,6 +1,7 @@
 /** What version 6 of the streams stores. */
 import { createHash } from 'node:crypto';
 import t from 'tap';
+import { encodeBatch } from '../../streams/state/append-batch.js';
 import { entriesIn } from '../../streams/state/feed-entries.js';
 import { diceOf, seededRandom } from '../../testing/seeded-random.js';
 import { LocalStreams } from './local-streams.js';
@@ -52,21 +53,30 @@ t.test('other streams are not indexed', async (t) => {
 });
 
 /** A different digest needs a new machine version. */
-const expected = 'fc34210e47112ea44a74862cd81b91c309d756ac7f57b25087c94904a1144457';
+const expected = '45196f468a457325695cd03b1c7bb5bbea35fbe3606c2b15cefd40b43332f377';
 
 t.test('at machine version 6, commands produce the store and replies of 0.13.0', async (t) => {
   const streams = await LocalStreams.open(6);
   const dice = diceOf(seededRandom(1));
   const step = streams.churn(dice);
   const hash = createHash('sha256');
+  const createTwo = (count: number) => {
+    const firsts = [count, count % 100].map((name) => ({
+      command: { op: 'append', path: `new/${name}`, closes: false, isFirst: true } as const,
+      bytes: Buffer.from(String(name)),
+    }));
+    const applied = streams.applyEntry(encodeBatch(firsts));
+    streams.offset += firsts.length;
+    return applied;
+  };
   let indexed = 0;
   for (let count = 1; count <= 3000; count += 1) {
     if (count % 400 === 100)
       streams.apply({ op: 'feed', prefix: '', exists: count % 1200 !== 900 });
     if (count % 700 === 0) streams.apply({ op: 'restored', lineage: count, end: streams.offset });
-    const applied = step();
+    const applied = count % 10 === 5 ? createTwo(count) : step();
     streams.timeMs += dice.below(1000);
-    hash.update(JSON.stringify([applied?.reply, applied?.work]));
+    hash.update(JSON.stringify([applied?.reply, applied?.replies, applied?.work]));
     if (count % 20 !== 0) continue;
     for (const record of streams.store.copy()) hash.update(record);
     indexed += indexOf(streams).length;

@@ -34,6 +34,22 @@ t.test(
 );
 
 t.test(
+  'streams that are created together keep their own data and offsets',
+  simulated(async (t, { open }) => {
+    const streams = await open();
+    const feed = await streams.feed('');
+    const paths = Array.from({ length: 300 }, (_, i) => `s/${i}`);
+    const created = await Promise.all(paths.map((path) => streams.append(path, [path], isNew)));
+    const offsets = created.map(({ nextOffset }) => nextOffset);
+    t.equal(new Set(offsets.map((offset) => offset.split('_')[0])).size, paths.length);
+    await Promise.all(paths.map((path, i) => streams.append(path, [i], { expect: offsets[i] })));
+    await streams.delete('s/1');
+    t.same(await messagesOf(streams.read('s/2')), ['s/2', 2]);
+    t.equal((await all(feed.read())).length, 2 * (paths.length - 1));
+  }),
+);
+
+t.test(
   "a stream is read from 'start' or 'end', and up to an offset",
   simulated(async (t, { open }) => {
     const streams = await open();
