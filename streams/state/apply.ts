@@ -123,7 +123,10 @@ function applyDecoded(
   if (version >= limitsVersion && term !== undefined)
     noteTerm(store, term, timeMs, hasLease(command));
   const isSweep = command.op === 'touch' && command.path === sweepCommand.path;
-  if (version >= feedsVersion && command.op === 'create') beginFirstLineage(store, offset, timeMs);
+  const hasFirst = hasFirstAppend(command);
+  if (version < feedsVersion && (hasFirst || command.op === 'feed')) return notUpgraded;
+  if (version >= feedsVersion && (hasFirst || command.op === 'create'))
+    beginFirstLineage(store, offset, timeMs);
   const withSweep = (work: (step: Step) => Applied): Applied => {
     const step = stepAt(store, version, offset, timeMs, bytes);
     sweepBefore(step, isSweep);
@@ -134,18 +137,9 @@ function applyDecoded(
     if (step.feeds !== undefined) compactFeeds(step, isSweep, step.feeds.addedPages);
     return isWriter ? { ...applied, leases: writerLeases(store, step.changed) } : applied;
   };
-  if (version < feedsVersion && (command.op === 'feed' || 'asAppend' in command))
-    return notUpgraded;
   switch (command.op) {
-    case 'pack': {
-      // Removals before version 4, or before tiering, were not recorded.
-      const isUnrecorded = lastRemoval(store) === undefined;
-      if (version >= limitsVersion && (isUnrecorded || hasRemovedItem(store, command)))
-        noteRemoved(store, offset);
-      // Before tiering is enabled, no cursor protects the pack from trimming.
-      const freed = isTiered(store) ? applyPack(store, command, bytes, offset) : 0;
-      return { reply: done, changed: [], addedBytes: -freed, packer: command.packer };
-    }
+    case 'pack':
+      return applyPackCommand({ store, offset, version }, command, bytes);
     case 'consumer':
     case 'checkpoint':
     case 'bind':
@@ -195,6 +189,25 @@ function applyDecoded(
         return isSweep ? { ...applied, isSweep } : applied;
       });
   }
+}
+
+function applyPackCommand(
+  { store, offset, version }: Pick<Required<Given>, 'store' | 'offset' | 'version'>,
+  command: Extract<AnyCommand, { op: 'pack' }>,
+  bytes: Buffer,
+): Applied {
+  // Removals before version 4, or before tiering, were not recorded.
+  const isUnrecorded = lastRemoval(store) === undefined;
+  if (version >= limitsVersion && (isUnrecorded || hasRemovedItem(store, command)))
+    noteRemoved(store, offset);
+  // Before tiering is enabled, no cursor protects the pack from trimming.
+  const freed = isTiered(store) ? applyPack(store, command, bytes, offset) : 0;
+  return { reply: done, changed: [], addedBytes: -freed, packer: command.packer };
+}
+
+function hasFirstAppend(command: AnyCommand): boolean {
+  if (command.op === 'batch') return command.settings.some(({ isFirst }) => isFirst);
+  return 'isFirst' in command;
 }
 
 function hasLease(command: AnyCommand): boolean {
@@ -249,8 +262,10 @@ function applyExtended(store: KeyValues, command: ExtendedCommand, version: numb
 
 function applyBatch(step: Step, batch: BatchCommand, sessions: Sessions | undefined): Applied {
   let addedBytes = 0;
-  const replies = appendsIn(batch, step.bytes).map(({ command, bytes }) => {
-    const reply = sessions?.refusalOf(command) ?? replyTo({ ...step, bytes }, command);
+  const replies = appendsIn(batch, step.bytes).map(({ command, bytes }, index) => {
+    // Offsets count bytes, and each item takes several, so the id stays below that of the next command.
+    const id = command.isFirst ? step.id + index : step.id;
+    const reply = sessions?.refusalOf(command) ?? replyTo({ ...step, id, bytes }, command);
     sessions?.record(command, reply);
     if (isAccepted(reply)) addedBytes += bytes.length;
     return reply;

@@ -3,6 +3,7 @@ import { streamAppends } from '../../proto/buffer-owners.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { GroupCommand } from './group-commands.js';
 import type { WorkCommand } from './leases.js';
+import type { RestoredCommand } from './lineages.js';
 import type { ProducerRequest, StreamError, CreateRequest } from './stream-record.js';
 
 export const machineName = 'streams';
@@ -29,14 +30,6 @@ export interface RevokeCommand {
   readonly revoked: Ticket;
 }
 
-/** A restore or recovery appends it, at whichever version the machine has (lineages.ts). */
-export interface RestoredCommand {
-  readonly op: 'restored';
-  readonly lineage: number;
-  /** The log offset at which the surviving history ends. */
-  readonly end: number;
-}
-
 /** Machine version 6: adds or removes the feed of a prefix. */
 export interface FeedCommand {
   readonly op: 'feed';
@@ -58,8 +51,6 @@ export interface CreateCommand extends CreateRequest {
   readonly isClosed: boolean;
   /** Machine version 3: starts a writer's lease. */
   readonly leaseMs?: number | undefined;
-  /** Machine version 6: the command is the first append of a stream, and fails if the stream exists. */
-  readonly asAppend?: Pick<AppendCommand, 'sequence'> | undefined;
   /** The cut in the source. */
   readonly resolved?: ResolvedPosition | undefined;
 }
@@ -74,6 +65,8 @@ export interface AppendCommand extends Ticketed {
   readonly sequence?: string | undefined;
   /** The offset at which the stream must end. */
   readonly ifMatch?: string | undefined;
+  /** Machine version 6: creates the stream, and fails if it exists. */
+  readonly isFirst?: true | undefined;
   /** Trims everything before this offset. */
   readonly trimBefore?: string | undefined;
   /** Machine version 3: starts or renews a writer's lease, or ends it if 0. */
