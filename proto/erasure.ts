@@ -43,6 +43,8 @@ export interface LogSurvey {
   /** Absent for the default log. */
   readonly name?: string | undefined;
   readonly isLeader: boolean;
+  /** Set for a log of entries that machines have left. */
+  readonly hasMoved?: boolean;
   /** The services of the built-in machines that the log has. */
   readonly services: readonly ErasureService[];
   /** What keeps the log from being trimmed. */

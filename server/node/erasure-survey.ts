@@ -15,10 +15,10 @@ import type {
 } from '../../proto/erasure.js';
 import { erasureServices } from '../../proto/erasure.js';
 import { isMachineLog } from '../../proto/machine-log.js';
-import { packsCursor } from '../../proto/protective-cursors.js';
 import type { Disk } from '../disk/disk.js';
 import { listLogsDirectory, replicasDirectoryName } from '../identity/replica-label.js';
 import { isLive, isLogKey } from '../log/catalogue.js';
+import { referenceCursors } from '../log/cursors.js';
 import { abandonedIn, previousLogsIn } from '../log/previous-log.js';
 import { hasLeavingMachines } from '../log/role.js';
 import { segmentsIn } from '../log/segment.js';
@@ -92,6 +92,7 @@ async function surveyLog(
   return {
     name,
     isLeader,
+    hasMoved: role.holds === 'entries',
     services,
     holds:
       isLeader && store.log.firstOffset < offset ? holdsOf(replica, name, subject, offset) : [],
@@ -105,7 +106,10 @@ function archivedPartOf({ control }: Replica, offset: number): ArchivedPart | un
   const url = archiver.status?.url;
   if (url === undefined || history.firstOffset >= offset) return undefined;
   const before = store.log.segments.find((start) => start >= offset) ?? offset;
-  return { url, before, tiered: (store.tip.cursors.get(packsCursor) ?? Infinity) < before };
+  const tiered = [...store.tip.cursors].some(
+    ([name, at]) => referenceCursors.test(name) && at < before,
+  );
+  return { url, before, tiered };
 }
 
 function holdsOf(

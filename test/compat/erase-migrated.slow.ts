@@ -5,6 +5,7 @@ import { quiet } from '../../common/logger.js';
 import { open } from '../../index.js';
 import { Shell } from '../cli/shell.js';
 import { collect, textsOf } from '../client/helpers.js';
+import { add } from '../machine/machine-fixture.js';
 import { filesWith, newMarker } from '../support/file-search.js';
 import { temporaryDirectory } from '../support/temporary.js';
 import { buildLastRelease } from './releases.js';
@@ -24,6 +25,14 @@ for (const entries of [[], ['old entry']]) {
     await old.streams.create(text, { content: { text } });
     await old.keys.delete(text);
     await old.streams.delete(text);
+    await old.client.logs.create('ledger');
+    await old.client.log('ledger').append('booking');
+    const counter = await previous.library.Machine.open(old.client.log('ledger'), {
+      name: 'counter',
+      apply: add,
+    });
+    await counter.submit('1');
+    await counter.close();
     await old.close();
     t.not(filesWith(directory, text).length, 0);
 
@@ -40,6 +49,7 @@ for (const entries of [[], ['old entry']]) {
     }
     await shell.output(erase);
     t.same(filesWith(directory, text), []);
+    t.same(textsOf(await collect(loglog.client.log('ledger').read())), ['booking']);
     t.same(textsOf(await collect(loglog.client.read())), ['new entry']);
     t.equal((await loglog.keys.get('kept'))?.value, 1);
   });

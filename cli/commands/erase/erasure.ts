@@ -26,6 +26,7 @@ import type {
 } from '../../../proto/erasure.js';
 import { erasureServices } from '../../../proto/erasure.js';
 import { LogLogError } from '../../../proto/errors.js';
+import { machineLogOf } from '../../../proto/machine-log.js';
 import type { Gateway } from '../../../streams/service/gateway.js';
 import { openGateway } from '../../../streams/service/open-gateway.js';
 import { erasableStreams } from '../../../streams/service/stream-erasure.js';
@@ -199,8 +200,14 @@ export function remains(
   return new LogLogError(code, `${start}: ${list.join('; ')}; then repeat this command`);
 }
 
+/** Omits a named log whose old records are only those of an application's machines. */
 function replicasIn(surveys: Surveys): (LogSurvey & { readonly node: string })[] {
-  return [...surveys].flatMap(([node, { logs }]) => logs.map((log) => ({ ...log, node })));
+  const all = [...surveys].flatMap(([node, { logs }]) => logs.map((log) => ({ ...log, node })));
+  const hasBuiltIn = (log: string): boolean =>
+    all.some(({ name, services }) => name === log && services.length > 0);
+  return all.filter(
+    ({ name, hasMoved }) => !hasMoved || name === undefined || hasBuiltIn(machineLogOf(name)),
+  );
 }
 
 function targetsIn(surveys: Surveys): Target[] {

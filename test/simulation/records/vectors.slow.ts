@@ -278,7 +278,6 @@ for (const [version, release, own] of [
       }
       digests[name] = hash.digest('hex').slice(0, 16);
     }
-    if (version === 5) console.log('DIGESTS', JSON.stringify(digests));
     t.same(digests, JSON.parse(bytesOf(`version-${version}.json`).toString()));
   });
 }
