@@ -59,7 +59,12 @@ export class LevelCopy {
   async advance(source: Database): Promise<boolean> {
     this.check();
     const iterator = source.iterator({ gt: this.#after, highWaterMarkBytes: sliceBytesMax });
-    const slice = await iterator.nextv(sliceEntriesMax).finally(() => iterator.close());
+    let slice: [string, Buffer][];
+    try {
+      slice = await iterator.nextv(sliceEntriesMax);
+    } finally {
+      await iterator.close();
+    }
     const puts = slice.map(([key, value]): Operation => ({ type: 'put', key, value }));
     await this.#database.batch<string, StoredValue>(puts, unsynced);
     this.#after = slice.at(-1)?.[0] ?? this.#after;

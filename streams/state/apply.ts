@@ -146,17 +146,11 @@ function applyDecoded(
     case 'route':
     case 'tier':
       if (version < extendedVersion) return notUpgraded;
-      return {
-        reply: replyOf(() => applyExtended(store, command, version)),
-        changed: [],
-        addedBytes: 0,
-      };
+      return unobserved(() => applyExtended(store, command, version));
     case 'restored':
-      applyRestored(store, command);
-      return { reply: done, changed: [], addedBytes: 0 };
+      return unobserved(() => applyRestored(store, command));
     case 'purge':
-      applyPurge(store, command);
-      return { reply: done, changed: [], addedBytes: 0 };
+      return unobserved(() => applyPurge(store, command));
     case 'feed':
       return withSweep((step) => ({
         reply: replyOf(() => applyFeed(step, command, routesIn(store))),
@@ -181,11 +175,8 @@ function applyDecoded(
     default:
       return withSweep((step) => {
         const reply = replyTo(step, command);
-        const applied = {
-          reply,
-          changed: step.changed,
-          addedBytes: isAccepted(reply) ? bytes.length : 0,
-        };
+        const addedBytes = isAccepted(reply) ? bytes.length : 0;
+        const applied = { reply, changed: step.changed, addedBytes };
         return isSweep ? { ...applied, isSweep } : applied;
       });
   }
@@ -234,6 +225,11 @@ function stepAt(
     restoredId: restoredId(lineages),
     feeds: feeds.length === 0 ? undefined : new FeedWriter(store, feeds, id, timeMs),
   };
+}
+
+/** For a change that no reader waits for. */
+function unobserved(change: () => void): Applied {
+  return { reply: replyOf(change), changed: [], addedBytes: 0 };
 }
 
 function replyOf(change: () => void): Reply {

@@ -9,7 +9,7 @@
  * frees it. The turn is measured on local clocks and only avoids duplicate work: two gateways that pack at once waste
  * log space, but the state machine checks each item when it applies a pack.
  */
-import { Scope, sleep } from '../../common/call-scope.js';
+import { deferred, Scope, sleep } from '../../common/call-scope.js';
 import type { Client } from '../../client/client.js';
 import { internal } from '../../client/internal.js';
 import type { Clock } from '../../common/clock.js';
@@ -101,7 +101,7 @@ export class Packer {
 
   /** Resolves when the rounds in progress have ended. Their packs may have data that was deleted meanwhile. */
   async written(): Promise<void> {
-    await Promise.allSettled(this.#rounds);
+    await Promise.all(this.#rounds);
   }
 
   close(): void {
@@ -237,9 +237,16 @@ export class Packer {
   async #write(fill: (writer: PackWriter) => Promise<void>): Promise<void> {
     const { machine, client } = this.#parts;
     const writer = new PackWriter(client, this.#id, this.#scope.signal);
-    const round = fill(writer).finally(() => writer.close());
-    this.#rounds.add(round);
-    await round.finally(() => this.#rounds.delete(round));
+    const round = deferred<void>();
+    this.#rounds.add(round.promise);
+    try {
+      await fill(writer);
+    } finally {
+      await writer.close().finally(() => {
+        this.#rounds.delete(round.promise);
+        round.resolve();
+      });
+    }
     await machine.barrier();
   }
 }

@@ -52,7 +52,7 @@ export class Customer {
     const { keys, streams } = this.#loglog;
     const { text } = this;
     t.same((await keys.get(`user/${text}`))?.value, { name: text });
-    t.equal(String((await keys.get(`avatar/${text}`))?.value), text.repeat(1000));
+    t.same((await keys.get(`avatar/${text}`))?.value, Buffer.from(text.repeat(1000)));
     const messages = [];
     for await (const chunk of streams.read(prefix + text)) messages.push(...chunk.messages);
     t.same(messages, [{ name: text }, { note: text.repeat(1000) }]);
@@ -68,6 +68,10 @@ export class Customer {
   async #withQueue(work: (queue: Queue, backend: never) => Promise<unknown>): Promise<void> {
     const backend = (await createBackend(this.#loglog)) as never;
     const queue: Queue = new Queue('mail', { connection: {} }, backend);
-    await work(queue, backend).finally(() => queue.close());
+    try {
+      await work(queue, backend);
+    } finally {
+      await queue.close();
+    }
   }
 }
