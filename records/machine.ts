@@ -8,7 +8,7 @@ import { decodeCommand } from './command.js';
 import { putExpiring, sweep } from './core/expiry.js';
 import { prefixes, rootKey } from './core/store-keys.js';
 import type { Operation } from './core/operation.js';
-import type { SessionRecord } from './erasure-operations.js';
+import type { SessionRecord } from './operations-erasure.js';
 import { operationTraits } from './operation-traits.js';
 import type { OperationName } from './operations.js';
 import { largeReads, operations } from './operations.js';

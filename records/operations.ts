@@ -12,7 +12,7 @@ import { count, countByPriority, job, maxed, page, stateOf } from './jobs/state/
 import { clean, obliterate, remove, removeDependency } from './jobs/state/removal.js';
 import { removeUnprocessedChildren, reportCleaned } from './jobs/state/removal.js';
 import * as schedulers from './jobs/state/schedulers.js';
-import { eraseEvents, eraseOutcomes } from './erasure-operations.js';
+import { eraseEvents, eraseOutcomes } from './operations-erasure.js';
 import * as keyOperations from './keys/operations.js';
 
 const jobOperations = {

@@ -10,7 +10,7 @@ import { batchedCall, encodeCommand } from '../command.js';
 import { nextSweepMs } from '../core/expiry.js';
 import type { Outcome } from '../core/refusal.js';
 import { prefixes } from '../core/store-keys.js';
-import type { SessionRecord } from '../erasure-operations.js';
+import type { SessionRecord } from '../operations-erasure.js';
 import type { StoredEvent } from '../jobs/state/event-results.js';
 import type { EventId } from '../jobs/state/event-ring.js';
 import { chunkAt } from '../jobs/state/event-ring.js';

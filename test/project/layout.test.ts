@@ -73,6 +73,8 @@ const directions: readonly (readonly [of: RegExp, mayImport: RegExp])[] = [
     /^cli\/serve\/http-thread/,
     /^((cli|client|proto|common|embed\/(link|thread))\/|(server\/(index|node\/streams-security)|index)\.ts$)/,
   ],
+  // An erasure runs a replica of streams that no node has.
+  [/^cli\/commands\/erase\//, /^(cli|client|proto|common|host|streams\/service)\//],
   // Salvage reads the stores of a stopped node.
   [/^cli\/commands\/salvage\//, /^((cli|proto|common|machine|streams)\/|server\/index\.ts$)/],
   [
