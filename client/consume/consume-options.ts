@@ -18,7 +18,10 @@ export interface LogDelivery extends Entry {
   readonly id: string;
   /** The number of this attempt, starting at 1. A replica that takes over counts from 1 again. */
   readonly attempt: number;
-  /** Aborted when the lease is lost, when an operator moves the cursor, or when `close` times out. */
+  /**
+   * Aborted when the lease is lost, when an operator moves the cursor, or when `close` times out. The attempt then does
+   * not count, even if the handler returns normally.
+   */
   readonly signal: AbortSignal;
 }
 
@@ -32,7 +35,10 @@ export interface LogConsumeOptions {
   readonly last?: number | undefined;
   /** True by default. If false, `consume` resolves only when the entries that existed at the call are done. */
   readonly follow?: boolean | undefined;
-  /** The time from a replica's failure until another takes over, in milliseconds; 10 s by default. */
+  /**
+   * The time from a replica's failure until another takes over, in milliseconds; 10 s by default. It doubles whenever it
+   * expires again at the same entry, up to 64 times this value.
+   */
   readonly leaseMs?: number | undefined;
   /**
    * The delay before the first retry, in milliseconds; 1 s by default. It doubles with each retry, up to 64 times this

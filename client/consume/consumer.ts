@@ -12,6 +12,7 @@ import {
   deferred,
   Scope,
   sleep,
+  timeoutMsMax,
   untilAborted,
   withinLimits,
 } from '../../common/call-scope.js';
@@ -19,6 +20,7 @@ import type { Clock } from '../../common/clock.js';
 import { keepingAlive } from '../../common/keep-alive.js';
 import { checkOptions, shown } from '../../common/option-types.js';
 import { printable } from '../../common/printable.js';
+import { formatElapsed } from '../../common/wording.js';
 import type { CursorHolder } from '../../proto/cursor-lease.js';
 import type { ErrorCode } from '../../proto/errors.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
@@ -36,10 +38,10 @@ import { CursorLease } from './cursor-lease.js';
 import { Deliveries } from './deliveries.js';
 import type { Placement } from './new-cursor.js';
 import { ensureCursor, recreateCursor } from './new-cursor.js';
-import { consumersOf } from './running-consumers.js';
+import { consumersOf, handlerWaitMsDefault } from './running-consumers.js';
 import { Tenure } from './tenure.js';
 
-const defaults = { leaseMs: 10_000, backoffMs: 1000, closeTimeoutMs: 30_000 };
+const defaults = { leaseMs: 10_000, backoffMs: 1000, closeTimeoutMs: handlerWaitMsDefault };
 
 /** Leaves a save 200 ms to commit, so that a crash repeats at most a second of work. */
 const renewalMsMax = 800;
@@ -64,8 +66,8 @@ const finalCodes: ReadonlySet<ErrorCode> = new Set(['UNKNOWN_LOG', 'CLOSED']);
 
 /** What `loglog tail` needs beyond the public options. */
 export interface CommandParts extends Pick<Placement, 'lineage' | 'node'> {
-  /** Called with the position at which each tenure begins. */
-  readonly onStart: (offset: number) => void;
+  /** Called with the position at which each tenure begins, and the end of the entries when the consumer started. */
+  readonly onStart: (offset: number, dataEnd: number) => void;
   /** Returns the position to save last, if it is to be before the progress. */
   readonly rewindTo: () => number | undefined;
 }
@@ -100,10 +102,11 @@ export class Consumer implements LogWorker {
   #tenure: Tenure | undefined;
   /** False while this session certainly has no lease. */
   #mayHold = false;
+  #isRemoved = false;
   /** The cursor as it was last seen. */
   #known = { offset: 0, lineage: 0 };
-  /** Without `follow`, the end of the entries at the start. */
-  #to = Infinity;
+  /** The end of the entries at the start. */
+  #dataEnd = 0;
   #lastSaveMs = lastSaveMs.max;
 
   constructor(parts: ConsumerParts) {
@@ -142,13 +145,8 @@ export class Consumer implements LogWorker {
       if (this.#isAwaited || !consumers.isShuttingDown) throw error;
       return;
     }
-    const run = this.#run().finally(() => this.#end());
-    if (this.#isAwaited) return run;
-    run.catch((error: unknown) => {
-      // The deletion of a log closes its client, which the application has not asked for.
-      if (error !== this.#running.reason || asLogLogError(error).code === 'UNKNOWN_LOG')
-        this.#report(error);
-    });
+    const run = (this.#isAwaited ? this.#run() : this.#work()).finally(() => this.#end());
+    if (this.#isAwaited) await run;
   }
 
   async close(options: CallOptions = {}): Promise<void> {
@@ -167,9 +165,17 @@ export class Consumer implements LogWorker {
     const deadline = new Scope(this.#clock, 'closing', limits);
     this.#lastSaveMs = Math.min(this.#lastSaveMs, Math.max(lastSaveMs.min, limits.timeoutMs));
     this.#running.abort(stopped);
-    await untilAborted(this.ended, deadline.signal).catch(() => this.#tenure?.end(stopped));
+    await untilAborted(this.ended, deadline.signal).catch(() => this.#abortHandler());
     deadline.end();
     await this.ended;
+  }
+
+  #abortHandler(): void {
+    const tenure = this.#tenure;
+    if (tenure === undefined || tenure.ended.aborted) return;
+    const message = `${this.#title} was closed before its handler had finished, so that entry will be repeated; give close a longer timeoutMs, and do not await it inside the handler`;
+    if (tenure.begun > tenure.done) this.#report(new LogLogError('DEADLINE', message));
+    tenure.end(this.#stopped);
   }
 
   #end(): void {
@@ -184,12 +190,29 @@ export class Consumer implements LogWorker {
 
   async #place(): Promise<void> {
     const { cursor, options, command } = this.#parts;
-    const { from, since, last, follow } = options;
+    const { from, since, last } = options;
     const placement = { from, since, last, lineage: command?.lineage, node: command?.node };
     const context = this.#contextFor(this.#running.signal);
     const { offset, known } = await ensureCursor(context, cursor.name, placement);
     this.#known = { offset, lineage: known.lineage };
-    if (follow === false) this.#to = known.dataEnd;
+    this.#dataEnd = known.dataEnd;
+  }
+
+  get #to(): number {
+    return this.#parts.options.follow === false ? this.#dataEnd : Infinity;
+  }
+
+  /** Runs as a worker. Never rejects. */
+  async #work(): Promise<void> {
+    await this.#run().catch((error: unknown) => {
+      // The deletion of a log closes its client, which the application has not asked for.
+      if (error !== this.#running.reason || asLogLogError(error).code === 'UNKNOWN_LOG')
+        this.#report(error);
+    });
+    // A process that exited now would be restarted by its manager, create the cursor again, and repeat the whole log.
+    const { signal } = this.#running;
+    while (this.#isRemoved && !signal.aborted)
+      await sleep(this.#clock, timeoutMsMax, signal).catch(() => {});
   }
 
   /** Resolves when the consumer has caught up, and rejects with the reason of any other end. */
@@ -219,15 +242,17 @@ export class Consumer implements LogWorker {
       const { offset, epoch, lineage, holder } = reply;
       if (this.#isAwaited && lineage !== this.#known.lineage) throw this.#restored();
       if (offset === undefined) {
-        if (lineage === this.#known.lineage) throw this.#removed();
+        this.#isRemoved = lineage === this.#known.lineage;
+        if (this.#isRemoved) throw this.#removed();
         await recreateCursor(this.#contextFor(signal), this.#parts.cursor.name, this.#known.offset);
         continue;
       }
       this.#known = { offset, lineage };
       if (epoch !== undefined) {
-        this.#tenure = new Tenure(this.#clock, { offset, epoch, lineage }, this.#report);
-        this.#tenure.extend(reply.expiresAtMs);
-        command?.onStart(offset);
+        const onExpiry = (tenure: Tenure): LogLogError => this.#expired(tenure);
+        this.#tenure = new Tenure(this.#clock, { offset, epoch, lineage }, onExpiry);
+        this.#tenure.extend(reply);
+        command?.onStart(offset, this.#dataEnd);
         return this.#tenure;
       }
       // A holder that this leader has not heard from may have crashed before the node started.
@@ -310,7 +335,7 @@ export class Consumer implements LogWorker {
       delayMs = Math.max(0, dueMs - this.#clock.monotonicMs());
       if (reply === undefined) continue;
       if (!tenure.accept(reply)) throw this.#lost(reply.holder);
-      tenure.extend(reply.expiresAtMs);
+      tenure.extend(reply);
     }
   }
 
@@ -350,6 +375,14 @@ export class Consumer implements LogWorker {
     if (code !== 'OFFSET_TRIMMED' || firstOffset === undefined) return error;
     const message = `${this.#title} ${missedEntries(this.#parts.cursor, firstOffset)}`;
     return new LogLogError(code, message, { firstOffset });
+  }
+
+  #expired(tenure: Tenure): LogLogError {
+    const lease = formatElapsed(this.#lease.noteExpiry(tenure));
+    const message = `the lease has expired, so the consumer waits until it is renewed; check the cluster, or raise leaseMs (now ${lease}) if the handler blocks the event loop`;
+    const error = new LogLogError('UNAVAILABLE', message);
+    this.#report(error);
+    return error;
   }
 
   /** Reports a takeover, which repeats entries. An operator who moves the cursor needs no warning. */

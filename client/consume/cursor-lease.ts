@@ -1,26 +1,44 @@
 /** One consumer's calls of `HoldCursor`: see docs/internals/protocol.md. Each is repeated until its signal is aborted. */
 import type { HoldCursorReply, HoldCursorRequest } from '../../proto/cursor-lease.js';
+import { leaseMsMax } from '../../proto/cursor-lease.js';
 import { ask } from '../calls.js';
 import type { ClusterView } from '../cluster/cluster-view.js';
 import { stallMsMax } from '../timing.js';
-import type { Tenure } from './tenure.js';
+import type { Renewal, Tenure } from './tenure.js';
 
 type Fields = Pick<HoldCursorRequest, 'epoch' | 'move' | 'failure' | 'release'>;
 
-export interface LeaseReply extends HoldCursorReply {
-  /** When the lease ends by this process's monotonic clock, if the caller has it. */
-  readonly expiresAtMs: number;
-}
+export type LeaseReply = HoldCursorReply & Renewal;
+
+/** The longest lease, as a multiple of the configured one. */
+const growthMax = 64;
 
 export class CursorLease {
   readonly #cluster: ClusterView;
-  readonly #own: Pick<HoldCursorRequest, 'name' | 'session' | 'leaseMs' | 'process'>;
+  readonly #own: Pick<HoldCursorRequest, 'name' | 'session' | 'process'>;
+  readonly #leaseMsMax: number;
+  #leaseMs: number;
+  /** The saved position at the last expiry that left work unsaved. */
+  #expiredAt: number | undefined;
 
   constructor(cluster: ClusterView, name: string, leaseMs: number) {
     const { random, processName = 'unknown' } = cluster.environment;
     const session = 1 + random.bytes(6).readUIntLE(0, 6);
     this.#cluster = cluster;
-    this.#own = { name, session, leaseMs, process: processName };
+    this.#own = { name, session, process: processName };
+    this.#leaseMs = leaseMs;
+    this.#leaseMsMax = Math.min(leaseMsMax, growthMax * leaseMs);
+  }
+
+  /**
+   * Doubles the lease if it has expired over the same work before, and returns its length. Otherwise the replicas would
+   * repeat forever an entry whose handler blocks the event loop beyond the lease.
+   */
+  noteExpiry({ saved, begun }: Tenure): number {
+    if (begun <= saved) return this.#leaseMs;
+    if (this.#expiredAt === saved) this.#leaseMs = Math.min(2 * this.#leaseMs, this.#leaseMsMax);
+    this.#expiredAt = saved;
+    return this.#leaseMs;
   }
 
   /** If another consumer has the lease, the reply comes when that ends, or after `waitMs`. */
@@ -59,9 +77,9 @@ export class CursorLease {
       isWaiting: waitMs > 0,
       finalCodes: ['OFFSET_BEYOND_END'],
       ask: async (service, attempt) => {
-        const expiresAtMs = cluster.environment.clock.monotonicMs() + this.#own.leaseMs;
-        const request = { ...this.#own, ...fields(), waitMs, ...cluster.identity() };
-        return { ...(await service.holdCursor(request, attempt)), expiresAtMs };
+        const [sentAtMs, leaseMs] = [cluster.environment.clock.monotonicMs(), this.#leaseMs];
+        const request = { ...this.#own, ...fields(), leaseMs, waitMs, ...cluster.identity() };
+        return { ...(await service.holdCursor(request, attempt)), sentAtMs, leaseMs };
       },
     });
   }

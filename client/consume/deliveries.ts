@@ -1,4 +1,7 @@
-/** Passes the entries of one tenure to the handler, one at a time, and repeats each until the handler succeeds. */
+/**
+ * Passes the entries of one tenure to the handler, one at a time, and repeats each until the handler succeeds. An attempt
+ * whose signal was aborted never counts, because a handler may give up by returning.
+ */
 import { reasonOf, sleep, timeoutMsMax } from '../../common/call-scope.js';
 import type { Clock } from '../../common/clock.js';
 import { describeFailure } from '../../common/failure-text.js';
@@ -111,8 +114,11 @@ export class Deliveries {
         if (this.#mustPause()) await this.#pause();
         if (!isOldRecord(entry, recordsEnd)) {
           const delivery = this.#deliveryOf(entry, idPrefix + (entry.offset - batchOffset), 1);
+          const { aborts } = tenure;
+          tenure.begun = point.end;
           try {
             await handler(delivery);
+            if (tenure.aborts !== aborts) throw reasonOf(delivery.signal);
           } catch (error) {
             await this.#retry(entry, delivery, error);
           }
@@ -137,6 +143,7 @@ export class Deliveries {
       delivery = this.#deliveryOf(entry, first.id, delivery.attempt + 1);
       try {
         await handler(delivery);
+        delivery.signal.throwIfAborted();
         this.#tenure.failure = undefined;
         return;
       } catch (thrown) {
@@ -146,7 +153,7 @@ export class Deliveries {
   }
 
   #mustPause(): boolean {
-    if (this.#isStopped || this.#tenure.renewal !== undefined) return true;
+    if (this.#isStopped || this.#tenure.isExpired) return true;
     this.#entriesUntilClockRead -= 1;
     if (this.#entriesUntilClockRead > 0) return false;
     const nowMs = this.#clock.monotonicMs();

@@ -3,8 +3,8 @@ import { sharedAcrossCopies } from '../../proto/copies.js';
 import type { ClusterView, Environment } from '../cluster/cluster-view.js';
 import type { Consumer } from './consumer.js';
 
-/** How long a shutdown waits for the current entries, as it does for running jobs. */
-const shutdownMsMax = 30_000;
+/** How long a shutdown or `close` waits for the current entries, as for running jobs. */
+export const handlerWaitMsDefault = 30_000;
 
 export class RunningConsumers {
   isShuttingDown = false;
@@ -18,7 +18,7 @@ export class RunningConsumers {
   /** Ends every consumer after its current entry, and waits for its last save. */
   async shutDown(signal: AbortSignal): Promise<void> {
     this.isShuttingDown = true;
-    const limits = { timeoutMs: shutdownMsMax, signal };
+    const limits = { timeoutMs: handlerWaitMsDefault, signal };
     await Promise.all([...this.#consumers].map((consumer) => consumer.stop(limits)));
   }
 

@@ -153,6 +153,19 @@ t.test('a consumer leaves a handler that hangs when its entry is skipped', async
   t.same([replica.seen, stuck?.signal.aborted, replica.errors], [['hangs', 'b'], true, []]);
 });
 
+for (const count of [1, 2])
+  t.test(`${count} replicas get past entries that block beyond the lease`, async (t) => {
+    const site = await EventSite.start(t);
+    await site.run(site.log.append(numbered(20)));
+    const replicas = numbered(count).map((name) => new ConsumerReplica(site.cluster, name));
+    for (const replica of replicas)
+      void replica.consume(() => (replica.clock.pause(15_000), replica.work(20_000)));
+    await site.pass(600_000);
+    t.match(await site.run(site.log.cursors()), [{ lagBytes: 0 }]);
+    const repeated = replicas.flatMap(({ seen }) => seen).length - 20;
+    t.ok(repeated <= 3 * count, `${repeated} repetitions`);
+  });
+
 t.test('removing the cursor stops the holder and the standby', async (t) => {
   const { site, one, two, position } = await twoReplicas(t);
   await site.run(site.log.cursor(cursor).remove());

@@ -18,6 +18,16 @@ export const consumerMutations: readonly Mutation[] = [
     ';',
     'Deliveries',
   ]),
+  breaks(consumer, 'aborted-is-done', 'counts an attempt that gave up at its signal', [
+    'tenure.aborts !== aborts',
+    'false',
+    '#deliverPage',
+  ]),
+  breaks(consumer, 'lease-never-grows', 'repeats an entry forever that blocks beyond the lease', [
+    'this.#expiredAt === saved',
+    'false',
+    'noteExpiry',
+  ]),
   breaks(consumer, 'point-unchecked', 'saves a position into a reverted log', [
     'request.move?.point',
     'undefined',
@@ -81,7 +91,7 @@ export const consumerMutations: readonly Mutation[] = [
     'Deliveries',
   ]),
   breaks(holder, 'removed-cursor-recreated', 'begins again after its cursor was removed', [
-    'if (lineage === this.#known.lineage) throw this.#removed();',
+    'if (this.#isRemoved) throw this.#removed();',
     ';',
     'Consumer',
   ]),
