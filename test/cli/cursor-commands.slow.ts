@@ -1,5 +1,6 @@
 /** `loglog cursors show`, `skip`, `set` and `remove`, and `tail --cursor` beside a consumer or into a reader that leaves. */
 import { spawn } from 'node:child_process';
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { Test } from 'tap';
 import t from 'tap';
 import { rewindBytesMax } from '../../cli/commands/cursors/tail-cursor.js';
@@ -7,7 +8,7 @@ import { deferred } from '../../common/call-scope.js';
 import type { Client, LogDelivery } from '../../index.js';
 import { connect } from '../../index.js';
 import { collect } from '../client/helpers.js';
-import { until } from '../support/host-process.js';
+import { HostProcess, until } from '../support/host-process.js';
 import { ProcessCluster } from '../support/process-cluster.js';
 import { loglogProgram } from '../support/program.js';
 import type { CommandResult } from './shell.js';
@@ -144,6 +145,35 @@ t.test('if its reader leaves, tail fails and puts the cursor back', async (t) =>
     t.equal(await log.cursor('export').position(), start);
   }
   t.equal(String((await script(`${tail} | wc -l`)).stdout).trim(), '1995');
+});
+
+t.test('tail finds that its reader has left, even if the backlog fits into the pipe', async (t) => {
+  const log = await logWith('short', ['a', 'b', 'c']);
+  const tail = 'loglog tail --log short --cursor export';
+  for (const flags of ['', '--follow', '--limit 2']) {
+    const { status, stderr } = await script(`${tail} ${flags} | head -n 1`);
+    t.same([status, await log.cursor('export').position()], [1, 0], stderr);
+  }
+  t.equal((await script(`${tail} | head -n 3`)).status, 0);
+  t.match(await log.cursors(), [{ lagBytes: 0 }]);
+});
+
+t.test('after a remove, a process does not exit until it closes its consumer', async (t) => {
+  const log = await logWith('retired', ['a']);
+  const program = `
+    const { connect } = await import('${new URL('../../index.js', import.meta.url).href}');
+    const client = await connect('${addresses.join()}');
+    process.once('SIGTERM', () => client.close().then(() => console.log('closed')));
+    await client.log('retired').consume('mailer', () => {});`;
+  const command = [process.execPath, '--input-type=module', '--eval', program];
+  const child = new HostProcess(t, '.', command);
+  await until('no lag', async () => (await log.cursors())[0]?.lagBytes === 0);
+  await shell.output(['cursors', 'remove', 'mailer', '--log', 'retired']);
+  await until('the stop', () => child.output.includes('was removed'));
+  t.equal(await Promise.race([child.exited, sleep(2000, 'running')]), 'running');
+  await child.stop();
+  t.match(child.output, /^closed$/m);
+  t.same(await log.cursors(), []);
 });
 
 t.test('with --follow, the cursor goes back by at most 16 MiB', async (t) => {

@@ -267,7 +267,7 @@ export function removeCommand(): Command {
       withTarget(name, options, async (target) => {
         const { offset } = await target.get();
         await target.client.cursor(name).remove(target.limits);
-        const restore = `to create it again, run ${cursorCommand('set', target.cursor, [`${offset}`])}`;
+        const restore = `to create it again, run ${cursorCommand('set', target.cursor, [`${offset}`])} before its consumers restart`;
         const line = withNamedTarget(`removed ${target.title} at ${offset}; ${restore}`);
         await printResult(options, { removed: name, offset }, line);
       }),

@@ -4,7 +4,7 @@
  */
 import { cursorCommand } from '../../../client/consume/cursor-commands.js';
 import { internal } from '../../../client/internal.js';
-import { Scope, untilAborted } from '../../../common/call-scope.js';
+import { Scope, sleep, untilAborted } from '../../../common/call-scope.js';
 import { shown } from '../../../common/option-types.js';
 import { systemCodeOf } from '../../../common/system-codes.js';
 import type { Client, Entry, ReadOptions } from '../../../index.js';
@@ -17,6 +17,12 @@ export const rewindBytesMax: number = 16 * 2 ** 20;
 
 /** The least distance between the offsets that a rewind can return to. */
 const markBytes = 64 * 2 ** 10;
+
+/**
+ * Only a write finds that the reader of a pipe has left, and a short backlog fits into the pipe at once. The last entry
+ * therefore waits this long, which is enough for a reader such as `head` to exit.
+ */
+const lastWriteDelayMs = 250;
 
 export interface CursorTail {
   readonly client: Client;
@@ -62,13 +68,17 @@ export async function tailCursor(tail: CursorTail): Promise<void> {
   const done = new AbortController();
   const stop = (): void => done.abort(new LogLogError('CANCELLED', 'the command has ended'));
   const signal = AbortSignal.any([tail.signal, done.signal]);
-  const interrupted = new Scope(client.environment.clock, 'the command', { signal: tail.signal });
-  let count = 0;
+  const { clock } = client.environment;
+  const interrupted = new Scope(clock, 'the command', { signal: tail.signal });
+  let [count, backlogEnd] = [0, 0];
   let failure: Error | undefined;
   // A socket whose reader has left unread data behind is reset.
   const hasLeft = (): boolean => output.closed || systemCodeOf(failure) === 'ECONNRESET';
   const handler = async (entry: Entry): Promise<void> => {
+    const isLast = entry.end === backlogEnd || count + 1 === limit;
     try {
+      if (isLast && count > 0 && output.isPipe)
+        await sleep(clock, lastWriteDelayMs, interrupted.signal);
       await untilAborted(tail.write(entry), interrupted.signal);
       if (output.closed) throw new Error('the reader of the output has left');
     } catch (error) {
@@ -90,7 +100,10 @@ export async function tailCursor(tail: CursorTail): Promise<void> {
   const consumer = client[internal].consumer(cursor.name, options, handler, {
     lineage,
     node,
-    onStart: (offset) => rewind.begin(offset),
+    onStart(offset, dataEnd) {
+      rewind.begin(offset);
+      backlogEnd = dataEnd;
+    },
     rewindTo: () => (hasLeft() ? rewind.offset : undefined),
   });
   try {
