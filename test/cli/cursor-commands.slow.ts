@@ -1,16 +1,21 @@
 /** `loglog cursors show`, `skip`, `set` and `remove`, and `tail --cursor` beside a consumer or into a reader that leaves. */
 import { spawn } from 'node:child_process';
+import { createHash } from 'node:crypto';
+import { once } from 'node:events';
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Test } from 'tap';
 import t from 'tap';
-import { rewindBytesMax } from '../../cli/commands/cursors/tail-cursor.js';
+import { readerExitMs, rewindBytesMax } from '../../cli/commands/cursors/tail-cursor.js';
 import { deferred } from '../../common/call-scope.js';
 import type { Client, LogDelivery } from '../../index.js';
-import { connect } from '../../index.js';
+import { connect, Node } from '../../index.js';
 import { collect } from '../client/helpers.js';
-import { HostProcess, until } from '../support/host-process.js';
+import { freePorts, HostProcess, until } from '../support/host-process.js';
 import { ProcessCluster } from '../support/process-cluster.js';
 import { loglogProgram } from '../support/program.js';
+import { temporaryDirectory } from '../support/temporary.js';
 import type { CommandResult } from './shell.js';
 import { resultOf, Shell } from './shell.js';
 
@@ -156,6 +161,55 @@ t.test('tail finds that its reader has left, even if the backlog fits into the p
   }
   t.equal((await script(`${tail} | head -n 3`)).status, 0);
   t.match(await log.cursors(), [{ lagBytes: 0 }]);
+});
+
+t.test('a signal that also ends the reader puts the cursor back', async (t) => {
+  const log = await logWith('interrupted', Array<string>(2000).fill('x'.repeat(999)));
+  const flags = ['--log', 'interrupted', '--cursor', 'export', '--cluster', addresses.join()];
+  // On a loaded machine, this process may close the pipe too late.
+  for (let delayMs = Infinity; delayMs > readerExitMs / 2;) {
+    await log.cursor('export').save(0);
+    const child = spawn(process.execPath, [loglogProgram, 'tail', ...flags]);
+    t.teardown(() => void child.kill('SIGKILL'));
+    const exited = once(child, 'exit');
+    await until('a save', async () => Number(await log.cursor('export').position()) > 0);
+    const signalledMs = performance.now();
+    child.kill('SIGINT');
+    await sleep(30);
+    await once(child.stdout.destroy(), 'close');
+    delayMs = performance.now() - signalledMs;
+    t.same(await exited, [null, 'SIGINT']);
+  }
+  t.equal(await log.cursor('export').position(), 0);
+});
+
+t.test('show prints the rest if the next entry cannot be read', async (t) => {
+  const directory = await temporaryDirectory(t);
+  const [token, file] = ['operator', join(directory, 'access.yml')];
+  const hash = createHash('sha256').update(token).digest('hex');
+  await writeFile(file, `clients: { operator: { rights: [admin], tokens: ['sha256:${hash}'] } }`);
+  const [port] = await freePorts(1);
+  const listen = `127.0.0.1:${port}`;
+  const node = await Node.start({
+    id: 'n1',
+    clusterName: 'show',
+    directory: join(directory, 'n1'),
+    listen,
+    access: file,
+  });
+  t.teardown(() => node.stop());
+  await node.client().append('a');
+  await node.client().cursor('mailer').save(0);
+  const { status, stdout, stderr } = await new Shell([listen]).run([
+    'cursors',
+    'show',
+    'mailer',
+    '--token',
+    token,
+  ]);
+  t.equal(status, 7);
+  t.match(String(stdout), /^holder +none\nnext entry +unknown$/m);
+  t.match(stderr, /the next entry of cursor 'mailer' cannot be read: .*'read'/);
 });
 
 t.test('after a remove, a process does not exit until it closes its consumer', async (t) => {

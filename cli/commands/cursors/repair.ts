@@ -110,16 +110,31 @@ export function showCommand(): Command {
     .action((name: string, options: Options) =>
       withTarget(name, options, async (target) => {
         const found = await target.get();
-        const next = found.firstOffset === undefined ? await target.nextEntry(found) : undefined;
+        // The rest matters most when the entry cannot be read, as during an outage of the archive.
+        const read = async () =>
+          found.firstOffset === undefined ? target.nextEntry(found) : undefined;
+        let unreadable: LogLogError | undefined;
+        const next = await read().catch((error: unknown) => {
+          unreadable = asLogLogError(error);
+          return undefined;
+        });
         const { holder = null, failure = null, firstOffset = null, ...position } = found;
         const entry = next === undefined ? null : { ...next, data: next.data.toString('base64') };
         const result = { ...position, holder, failure, firstOffset, next: entry };
-        await printResult(options, result, ...detailLines(target, found, next));
+        await printResult(options, result, ...detailLines(target, found, next, unreadable));
+        if (unreadable === undefined) return;
+        const message = `the next entry of ${target.title} cannot be read: ${unreadable.message}`;
+        throw new LogLogError(unreadable.code, message, { cause: unreadable });
       }),
     );
 }
 
-function detailLines(target: Target, found: ConsumerDetails, next: Entry | undefined): string[] {
+function detailLines(
+  target: Target,
+  found: ConsumerDetails,
+  next: Entry | undefined,
+  unreadable: LogLogError | undefined,
+): string[] {
   const { name, offset, lagBytes, oldestWaitMs, holder, failure, firstOffset } = found;
   const lag = `${formatSize(lagBytes)}, waiting for ${formatElapsed(oldestWaitMs)}`;
   const rows = [
@@ -130,7 +145,7 @@ function detailLines(target: Target, found: ConsumerDetails, next: Entry | undef
       'holder',
       holder === undefined ? 'none' : (holder.process ?? 'not heard from since the last election'),
     ],
-    ['next entry', next === undefined ? 'none' : entryText(next)],
+    ['next entry', next === undefined ? (unreadable ? 'unknown' : 'none') : entryText(next)],
     [
       'last error',
       failure === undefined ? 'none' : `attempt ${failure.attempts}: ${failure.error}`,

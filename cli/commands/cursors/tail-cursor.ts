@@ -4,7 +4,7 @@
  */
 import { cursorCommand } from '../../../client/consume/cursor-commands.js';
 import { internal } from '../../../client/internal.js';
-import { Scope, sleep, untilAborted } from '../../../common/call-scope.js';
+import { deferred, Scope, sleep, untilAborted } from '../../../common/call-scope.js';
 import { shown } from '../../../common/option-types.js';
 import { systemCodeOf } from '../../../common/system-codes.js';
 import type { Client, Entry, ReadOptions } from '../../../index.js';
@@ -19,10 +19,10 @@ export const rewindBytesMax: number = 16 * 2 ** 20;
 const markBytes = 64 * 2 ** 10;
 
 /**
- * Only a write finds that the reader of a pipe has left, and a short backlog fits into the pipe at once. The last entry
- * therefore waits this long, which is enough for a reader such as `head` to exit.
+ * The time that the reader of a pipe gets to exit, which only a later write can find. The last entry of the backlog waits
+ * this long, because a short backlog fits into the pipe at once. So does an interruption, because Ctrl-C also ends the reader.
  */
-const lastWriteDelayMs = 250;
+export const readerExitMs = 250;
 
 export interface CursorTail {
   readonly client: Client;
@@ -37,6 +37,8 @@ export interface CursorTail {
 /** Where this run began, and how far it may go back. */
 class Rewind {
   start = 0;
+  /** False if the reader was found gone only after the last save. */
+  isTaken = false;
   readonly #bytesMax: number;
   /** Ascending boundaries of entries, at most `#bytesMax` before the last written one. */
   #marks: number[] = [];
@@ -47,6 +49,11 @@ class Rewind {
 
   get offset(): number {
     return this.#marks[0] ?? this.start;
+  }
+
+  take(): number {
+    this.isTaken = true;
+    return this.offset;
   }
 
   begin(offset: number): void {
@@ -67,18 +74,22 @@ export async function tailCursor(tail: CursorTail): Promise<void> {
   const rewind = new Rewind(follow ? rewindBytesMax : Infinity);
   const done = new AbortController();
   const stop = (): void => done.abort(new LogLogError('CANCELLED', 'the command has ended'));
-  const signal = AbortSignal.any([tail.signal, done.signal]);
   const { clock } = client.environment;
-  const interrupted = new Scope(clock, 'the command', { signal: tail.signal });
   let [count, backlogEnd] = [0, 0];
+  const delayMs = (): number => (count > 0 && output.isPipe ? readerExitMs : 0);
+  const interrupted = new Scope(clock, 'the command', {});
+  untilAborted(deferred().promise, tail.signal).catch(() => {
+    const reason = new LogLogError('CANCELLED', 'the command was interrupted');
+    clock.after(delayMs(), () => interrupted.abort(reason));
+  });
+  const signal = AbortSignal.any([interrupted.signal, done.signal]);
   let failure: Error | undefined;
   // A socket whose reader has left unread data behind is reset.
   const hasLeft = (): boolean => output.closed || systemCodeOf(failure) === 'ECONNRESET';
   const handler = async (entry: Entry): Promise<void> => {
     const isLast = entry.end === backlogEnd || count + 1 === limit;
     try {
-      if (isLast && count > 0 && output.isPipe)
-        await sleep(clock, lastWriteDelayMs, interrupted.signal);
+      if (isLast && delayMs() > 0) await sleep(clock, delayMs(), interrupted.signal);
       await untilAborted(tail.write(entry), interrupted.signal);
       if (output.closed) throw new Error('the reader of the output has left');
     } catch (error) {
@@ -104,7 +115,7 @@ export async function tailCursor(tail: CursorTail): Promise<void> {
       rewind.begin(offset);
       backlogEnd = dataEnd;
     },
-    rewindTo: () => (hasLeft() ? rewind.offset : undefined),
+    rewindTo: () => (hasLeft() ? rewind.take() : undefined),
   });
   try {
     await consumer.start();
@@ -116,12 +127,12 @@ export async function tailCursor(tail: CursorTail): Promise<void> {
 }
 
 function readerLeft({ cursor }: CursorTail, rewind: Rewind, saved: number | undefined): Error {
-  const { start, offset } = rewind;
+  const { start, offset, isTaken } = rewind;
   const title = `cursor ${shown(cursor.name)}`;
   const result =
     saved === undefined ? `${title} could not be put back` : `${title} is now at ${saved}`;
   const advice = `; to repeat them all, run ${cursorCommand('set', cursor, [`${start}`])}`;
-  const needsAdvice = saved === undefined || (saved === offset && saved > start);
+  const needsAdvice = saved === undefined || ((saved === offset || !isTaken) && saved > start);
   const message = `the reader of the output has left, so entries from offset ${start} on may be unprocessed; ${result}${needsAdvice ? advice : ''}`;
   return Object.assign(new Error(message), { code: 'EPIPE' });
 }
