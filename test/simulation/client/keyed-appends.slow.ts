@@ -214,3 +214,16 @@ t.test('the retries of a failed shared call are limited, and close waits for the
   t.equal(new Set(results.map(({ offset }) => offset)).size, keys.length);
   t.ok(peak <= inFlightMax.calls, `${peak} concurrent calls`);
 });
+
+t.test('every append that times out behind a full table names it', async (t) => {
+  const { leader, client, run } = await started(t);
+  const full = () => Promise.reject(new LogLogError('RESOURCE_EXHAUSTED', 'the table is full'));
+  replace(leader.service, { append: full, appendMany: full });
+  const appends = Array.from({ length: 4 * inFlightMax.calls }, (_, index) =>
+    client.append('x', { key: `${index}`, timeoutMs: 5000 }).catch(String),
+  );
+  const unexplained = (await run(Promise.all(appends))).filter(
+    (message) => typeof message !== 'string' || !message.includes('the table is full'),
+  );
+  t.same(unexplained.slice(0, 1), []);
+});
