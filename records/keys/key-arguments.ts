@@ -6,7 +6,7 @@ import type { Value } from '../../machine/store/store-values.js';
 import { checkLossless } from '../../common/json-kinds.js';
 import { LogLogError } from '../../proto/errors.js';
 import { msMax, nameBytesMax, valueBytesMax } from '../core/limits.js';
-import type { EncodedValue } from './operations.js';
+import type { EncodedValue } from './encoded-value.js';
 
 /** Options of the methods of `keys`. Each method accepts only some of them. */
 export interface KeyOptions {

@@ -110,3 +110,18 @@ simulated('it names the processes of locks, while they run', async (t, jobs) => 
   await waiter.sleep(31_000);
   t.equal((await inspector.listLocks('a')).items[0]?.holder.process, undefined);
 });
+
+simulated('a list of keys has their sizes, and their values only on request', async (t, jobs) => {
+  const inspector = new Inspector(jobs.cluster.client());
+  await inspector.keys.set('a', 'é'.repeat(1000));
+  await inspector.keys.set('b', Buffer.alloc(1000));
+  const { items } = await inspector.listKeys('');
+  t.has(items, [
+    { json: '', bytes: 2002 },
+    { base64: '', bytes: 1000 },
+  ]);
+  t.has((await inspector.listKeys('', undefined, true)).items, [
+    { json: `"${'é'.repeat(1000)}"`, bytes: 2002 },
+    { base64: Buffer.alloc(1000).toString('base64'), bytes: 1000 },
+  ]);
+});
