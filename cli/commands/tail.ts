@@ -110,11 +110,14 @@ async function tail(
   const content = new LogContent(client, options.log);
   // A write fails after the loop has begun to wait for the next entry, which may never come.
   const signal = AbortSignal.any([deadline, output.ended]);
-  const print = async (entry: Entry): Promise<void> => {
-    const decodes = mayDecode && isRecord(entry.data) && (await content.holdsMachines({ signal }));
-    const parts = partsOf(entry, decodes ? decodeEntry(entry.data) : undefined, options);
-    for (const part of parts) await output.write(part);
+  const printRecord = async (entry: Entry): Promise<void> => {
+    const decoded = (await content.holdsMachines({ signal })) ? decodeEntry(entry.data) : undefined;
+    await output.writeAll(partsOf(entry, decoded, options));
   };
+  const print = (entry: Entry): Promise<void> | undefined =>
+    mayDecode && isRecord(entry.data)
+      ? printRecord(entry)
+      : output.writeAll(partsOf(entry, undefined, options));
   if (cursor !== undefined)
     return tailCursor({
       client,
@@ -123,11 +126,12 @@ async function tail(
       output,
       signal: AbortSignal.any([deadline, interruption.listen()]),
       // The entry is done when this resolves, so it must have left the process by then.
-      write: (entry) => print(entry).then(() => output.flush()),
+      write: (entry) => print(entry)?.then(() => output.flush()) ?? output.flush(),
     });
   try {
     for await (const entry of client.read({ ...range, signal })) {
-      await print(entry);
+      const waiting = print(entry);
+      if (waiting !== undefined) await waiting;
       if (output.ended.aborted) break;
     }
   } catch (error) {

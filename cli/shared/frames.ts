@@ -21,6 +21,7 @@ export interface Chunks extends AsyncIterable<Buffer> {
 }
 
 const newline = 0x0a;
+const lineEnd = Buffer.of(newline);
 const carriageReturn = 0x0d;
 const utf8Mark = Buffer.from('\ufeff');
 const u32Bytes = 4;
@@ -91,7 +92,7 @@ export function frameEntry(entry: Buffer, frame: OutputFrame): Buffer[] {
     case 'none':
       return [entry];
     case 'line':
-      return [entry, Buffer.of(newline)];
+      return [entry, lineEnd];
     case 'u32': {
       const length = Buffer.alloc(u32Bytes);
       length.writeUInt32LE(entry.length);
