@@ -27,6 +27,7 @@ import {
 import { printLines, warn } from '../shared/output.js';
 import { isWorldReadable, keepPrivate } from '../shared/private-copy.js';
 import { sourceEnvironment } from '../shared/stored-logs.js';
+import { collectOften } from '../shared/v8.js';
 import { withSource } from './backup/source.js';
 
 type BackupOptions = ClusterOptions & JsonOption & LogSelection;
@@ -49,6 +50,7 @@ export function backupCommand(): Command {
       examples('loglog backup ./backup', 'loglog backup /backup/shop --log orders'),
     )
     .action(async (directory: string, options: BackupOptions) => {
+      collectOften();
       checkOutsideData(directory);
       await withSource(options, (source) => backUp(source, directory, options));
     });

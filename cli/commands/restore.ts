@@ -26,6 +26,7 @@ import {
 } from '../shared/log-selection.js';
 import { printLines, warn, withProgress } from '../shared/output.js';
 import { logsIn, sourceEnvironment } from '../shared/stored-logs.js';
+import { collectOften } from '../shared/v8.js';
 import { checkBackupPath, isNamedLog, prepareDestination } from './restore/paths.js';
 
 interface RestoreCommandOptions extends JsonOption, LogSelection {
@@ -84,6 +85,7 @@ export function restoreCommand(): Command {
 }
 
 async function restore(source: string, options: RestoreCommandOptions): Promise<void> {
+  collectOften();
   const { json, acceptPartial } = options;
   const log = namedLogOf(options);
   await checkArguments(source, options);
