@@ -330,7 +330,7 @@ t.test('the operator and the reader learn that a saved stream offset is lost', a
   t.match((await loglog('restore of-chats --data rewound')).stderr, onlyOffsetsWarning);
   await t.rejects(
     inApplication('rewound', ({ streams }) => streams.read('chat', { from }).next()),
-    { code: 'INVALID_ARGUMENT', message: /restored or recovered, read again from -1/ },
+    { code: 'HISTORY_CHANGED', message: /restore or recovery has lost.*read again from -1/ },
   );
   t.match(
     (await loglog('recover --data chats --id n1 --accept-loss-of loglog')).stderr,

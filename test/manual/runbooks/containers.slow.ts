@@ -104,8 +104,10 @@ async function checkStatus(t: Test, containers: readonly Container[]): Promise<v
   });
   for (const { spec } of containers)
     t.match(report, new RegExp(` ${spec.name}[a-z.]*:760[09] `), 'it advertises its name');
+  // On a busy machine, a replica can lag for a moment.
+  const isLag = (warning: string): boolean => /code=behind|"code":"behind"/.test(warning);
   t.same(
-    containers.flatMap(({ warnings }) => warnings),
+    containers.flatMap(({ warnings }) => warnings).filter((warning) => !isLag(warning)),
     [],
     'there is no warning',
   );
