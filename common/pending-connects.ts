@@ -5,7 +5,8 @@
  */
 import type { LookupAddress } from 'node:dns';
 import dns from 'node:dns/promises';
-import type { Socket } from 'node:net';
+import type { LookupFunction, Socket } from 'node:net';
+import { callbackify } from 'node:util';
 import { isExiting } from './keep-alive.js';
 import { lockOfName, unansweredLock, withLookupLock } from './lookup-locks.js';
 import { backgroundTimers, systemClock } from './system.js';
@@ -35,6 +36,15 @@ export function lookUpHost(host: string, hints = 0): Promise<LookupAddress[]> {
   lookups.set(key, { startMs: systemClock.monotonicMs(), result });
   return result;
 }
+
+/** `lookUpHost` as the option `lookup`. A later attempt takes over a pending lookup, so a slow resolver still serves. */
+export const sharedLookup: LookupFunction = (host, { all, hints }, callback) => {
+  // The hints omit an address family that this host lacks. Its errors would hide that a peer refuses connections.
+  callbackify(() => lookUpHost(host, hints))((error, found) => {
+    if (error) callback(error, '');
+    else callback(null, all ? found : (found[0]?.address ?? ''), found[0]?.family);
+  });
+};
 
 async function runLookup(host: string, hints: number): Promise<LookupAddress[]> {
   const startMs = systemClock.monotonicMs();

@@ -3,6 +3,7 @@
  * answers before a node has an identity, and also when it serves.
  */
 import type { Clock } from '../../common/clock.js';
+import { sharedLookup } from '../../common/pending-connects.js';
 import { systemCodeOf } from '../../common/system-codes.js';
 import { LogLogError } from '../../proto/errors.js';
 import { nodesMax } from '../../proto/limits.js';
@@ -154,8 +155,8 @@ async function request(
     const place = `${address}${discoveryPath}`;
     const sent =
       certificates === undefined
-        ? get(`http://${place}`, { agent: false })
-        : get(`https://${place}`, { agent: certificates.agent() });
+        ? get(`http://${place}`, { agent: false, lookup: sharedLookup })
+        : get(`https://${place}`, { agent: certificates.agent(), lookup: sharedLookup });
     const timer = clock.after(timeoutMs, () =>
       sent.destroy(new Error(`no reply within ${timeoutMs} ms`)),
     );

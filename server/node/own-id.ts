@@ -9,6 +9,7 @@ import { sleep, withinLimits } from '../../common/call-scope.js';
 import { listen } from '../../common/listen.js';
 import { withKind } from '../../common/logger.js';
 import { isLoopback } from '../../common/parse/address.js';
+import { sharedLookup } from '../../common/pending-connects.js';
 import { systemClock } from '../../common/system.js';
 import { LogLogError } from '../../proto/errors.js';
 import { systemDisk } from '../disk/system-disk.js';
@@ -173,7 +174,7 @@ function call(
   signal: AbortSignal,
 ): Promise<Reply> {
   return new Promise((resolve) => {
-    const options = { agent: certificates.agent(), signal };
+    const options = { agent: certificates.agent(), lookup: sharedLookup, signal };
     get(`https://${address}${discoveryPath}`, options, (response) => {
       const isSelf = response.destroy().headers[nonceHeader] === nonce;
       resolve(isSelf ? { type: 'self' } : { type: 'other', reason: 'another host' });

@@ -1,23 +1,13 @@
 /** Opens WebSockets to a peer. */
-import type { LookupFunction, Socket } from 'node:net';
-import { callbackify } from 'node:util';
+import type { Socket } from 'node:net';
 import { WebSocket } from 'ws';
 import type { Timer } from '../../common/clock.js';
 import { addEmitter } from '../../common/keep-alive.js';
-import { abortConnectAtExit, lookUpHost } from '../../common/pending-connects.js';
+import { abortConnectAtExit, sharedLookup } from '../../common/pending-connects.js';
 import type { ConnectionOptions } from './peer-connections.js';
 
 /** The interval of trial connections beside a late handshake. */
 const trialIntervalMs = 2000;
-
-/** A later attempt takes over a pending lookup, so a resolver that is slower than one attempt still serves. */
-const lookup: LookupFunction = (host, { all, hints }, callback) => {
-  // The hints omit an address family that this host lacks. Its errors would hide that a peer refuses connections.
-  callbackify(() => lookUpHost(host, hints))((error, found) => {
-    if (error) callback(error, '');
-    else callback(null, all ? found : (found[0]?.address ?? ''), found[0]?.family);
-  });
-};
 
 export interface PeerSocket {
   readonly websocket: WebSocket;
@@ -33,7 +23,7 @@ export function openPeerSocket(address: string, options: ConnectionOptions): Pee
     perMessageDeflate: false,
     maxPayload: messageBytesMax,
     agent: certificates?.agent(),
-    lookup,
+    lookup: sharedLookup,
     finishRequest(request) {
       request.once('socket', (assigned) => {
         socket = assigned;

@@ -6,6 +6,7 @@ import t from 'tap';
 import { lockOfName, lookupLocks, releaseLookupLocks } from '../../common/lookup-locks.js';
 import { lookUpHost } from '../../common/pending-connects.js';
 import { systemClock } from '../../common/system.js';
+import { askAddresses } from '../../server/identity/discovery.js';
 import { until } from '../support/host-process.js';
 
 /** Names that begin with `dead` stay pending until `timeOut`. */
@@ -42,6 +43,13 @@ t.test('unanswered names take turns, and do not delay the others', async (t) => 
   t.match(await lookUpHost('alive.test'), [{ address: '192.0.2.1' }]);
   t.same([await timeOut(), await timeOut(), await timeOut()], [1, 1, 1]);
   await results;
+});
+
+t.test('repeated discovery of a dead peer shares one lookup', async (t) => {
+  const { timeOut } = useResolver(t);
+  const answers = Promise.all([1, 2, 3].map(() => askAddresses(['dead.test:7601'], systemClock)));
+  t.equal(await timeOut(), 1);
+  for (const answer of await answers) t.same([...answer.values()], ['EAI_AGAIN']);
 });
 
 t.test('a thread that ends during a lookup does not block the name', async (t) => {
