@@ -100,7 +100,8 @@ export class ClaimWatch {
   /** The members of a cluster keep dialling a node that is missing. */
   async #askCallers(own: SoleVoter, { transport }: ClaimParts): Promise<Claim | undefined> {
     if (transport === undefined || own.origin === 'established') return undefined;
-    if (isConfirmed(this.#settings, own)) return undefined;
+    // The previous owner has already served this directory, and the calls of its processes are waiting.
+    if (this.#settings.isTakeover || isConfirmed(this.#settings, own)) return undefined;
     const claims = (await transport.awaitCallers()).map(async (address) => {
       const [answer] = (await this.#ask([address])).values();
       return this.#callerClaim(answer, address, own);

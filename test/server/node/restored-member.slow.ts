@@ -11,6 +11,7 @@ import { systemClock, systemRandom } from '../../../common/system.js';
 import { startNode } from '../../../embed/start-node.js';
 import { LogLogError } from '../../../proto/errors.js';
 import { recoverNode, systemDisk } from '../../../server/index.js';
+import { WebSocketPeers } from '../../../server/peers/peer-transport.js';
 import { collect, textsOf } from '../../client/helpers.js';
 import { EmbeddedCluster, until } from '../../support/embedded-cluster.js';
 
@@ -105,4 +106,23 @@ t.test('it stops if the old cluster returns, but not for one node', { timeout },
   t.notOk(hasFailed);
   await cluster.startNode('n3');
   t.match(await node.failed, refusal);
+});
+
+t.test('a first start waits for callers, and a takeover does not', { timeout }, async (t) => {
+  const { cluster, stopOthers } = await recovered(t);
+  await stopOthers();
+  const { awaitCallers } = WebSocketPeers.prototype;
+  const waiting: string[] = [];
+  const { peers = {}, ...options } = cluster.optionsOf('n1');
+  let start = '';
+  // The other tests of this file run concurrently.
+  t.capture(WebSocketPeers.prototype, 'awaitCallers', function (this: WebSocketPeers) {
+    if (this.address === peers['n1']) waiting.push(start);
+    return awaitCallers.call(this);
+  });
+  for (start of ['first', 'takeover']) {
+    const node = await startNode({ ...options, peers }, { isTakeover: start === 'takeover' });
+    await node.stop();
+  }
+  t.same(waiting, ['first']);
 });
