@@ -89,6 +89,7 @@ export class ClusterView {
         requests: this.#statusRequests,
         logger,
         closing: this.closing,
+        statusOf: (id) => this.health.statusOf(id),
         onStatus: (...reply) => this.#learn(...reply),
         onFailure: (address, error, isFirstReply) => {
           for (const id of this.#addresses.nodesAt(address)) this.#lose(id, error);

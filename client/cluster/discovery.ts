@@ -28,6 +28,8 @@ export interface DiscoveryParts {
   readonly requests: StatusRequests;
   readonly logger: Logger;
   readonly closing: AbortSignal;
+  /** See `NodeHealth.statusOf`. */
+  statusOf(id: string): NodeStatus | undefined;
   onStatus(address: string, status: NodeStatus, isRestored: boolean): void;
   /** `isFirstReply` says that the client is still finding out which cluster its addresses name. */
   onFailure(address: string, error: LogLogError, isFirstReply: boolean): void;
@@ -48,7 +50,12 @@ export class Discovery {
     this.#parts = parts;
     this.#seeds = seeds;
     this.#unheard = new Set(seeds);
-    this.#identity = new ClusterIdentity(clusterId, (address) => this.#wanted.has(address));
+    this.#identity = new ClusterIdentity(clusterId, (address) =>
+      parts.addresses.all
+        .filter((other) => other !== address)
+        .flatMap((other) => parts.addresses.nodesAt(other))
+        .flatMap((id) => parts.statusOf(id) ?? []),
+    );
   }
 
   get state(): DiscoveryState {
@@ -137,7 +144,6 @@ export class Discovery {
     } catch (error) {
       const failure = asLogLogError(error);
       connections.failures.set(address, failure);
-      this.#identity.noteFailure(address);
       this.#parts.onFailure(address, failure, this.#state.name === 'searching' || lateMs > 0);
     } finally {
       this.#polls.delete(address);

@@ -36,14 +36,14 @@ export const oneHostMutations: readonly Mutation[] = [
     'ClaimWatch',
   ]),
   breaks(alone, 'client-follows-restored', 'leaves a lineage whose leader answers', [
-    'if (this.#isServing)',
+    'if (this.#isServedBy(this.#statusesBeside(address)))',
     'if (false)',
     'ClusterIdentity',
   ]),
   breaks(alone, 'client-stays-forever', 'waits for a lineage that no longer answers', [
-    'this.#identity.noteFailure(address);',
-    '',
-    'Discovery',
+    'if (this.#isServedBy(this.#statusesBeside(address)))',
+    'if (true)',
+    'ClusterIdentity',
   ]),
   breaks(alone, 'provisional-identity-binds', 'keeps a cluster that has not accepted the node', [
     '!(await isProvisional(disk, settings.directory, found))',
