@@ -74,7 +74,7 @@ export function availabilityProblems(
     ),
     ...unregistered.map(({ name, key, node }): Finding => ({
       kind: 'unregistered',
-      text: `log ${name} on ${node}: replica ${key} is unregistered; see 'loglog logs adopt --help'`,
+      text: `log ${name} on ${node}: replica ${key} is unregistered; see 'loglog logs adopt --help', or stop ${node} and remove its directory logs/${key}`,
     })),
   ];
 }

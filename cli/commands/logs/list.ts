@@ -98,7 +98,7 @@ function listLines(listing: Listing): string[] {
     ),
     ...unregistered.map(
       ({ name, key, node }) =>
-        `log ${name} on ${node}: replica ${key} is unregistered; see 'loglog logs adopt --help'`,
+        `log ${name} on ${node}: replica ${key} is unregistered; see 'loglog logs adopt --help', or stop ${node} and remove its directory logs/${key}`,
     ),
   ];
   if (logs.length === 0)

@@ -3,8 +3,8 @@ import { asLogLogError, LogLogError } from '../../../proto/errors.js';
 import { hasIdentity } from '../../identity/identity.js';
 import type { ReplicaDirectory, ReplicaLabel } from '../../identity/replica-label.js';
 import { removeReplica, saveLabel } from '../../identity/replica-label.js';
-import type { LogRecord } from '../../log/catalogue.js';
-import { findRecord, isLive, isSettled, predates } from '../../log/catalogue.js';
+import type { Catalogue, LogRecord } from '../../log/catalogue.js';
+import { findByName, findRecord, isLive, isSettled, predates } from '../../log/catalogue.js';
 import type { ReplicaReport } from '../../peers/host-report.js';
 import { CommitConflict } from '../../replica/commit-conflict.js';
 import { isSameRetention } from './catalogue-changes.js';
@@ -45,6 +45,8 @@ export class HostedReplica {
   #label: ReplicaLabel | undefined;
   /** From the latest linearizable read; undefined before the first one, and if the catalogue is older than the label. */
   #record: LogRecord | undefined;
+  /** The latest linearizable read; undefined before the first one. */
+  #catalogue: Catalogue | undefined;
   #failure: LogLogError | undefined;
   #retryDueMs = 0;
   #retryMs = retryMsMin;
@@ -73,10 +75,25 @@ export class HostedReplica {
     return this.#work;
   }
 
+  /**
+   * Whether the label may come from another catalogue, as when `logs/` remains of a restore on this host alone. Such a
+   * copy has the ID of the cluster's log, and would take its writes.
+   */
+  get isForeign(): boolean {
+    const saved = this.#label?.record;
+    const { local, epoch } = this.#context.catalogue;
+    const current = this.#catalogue;
+    if (saved === undefined || this.#record !== undefined) return false;
+    if (findRecord(current ?? local, this.key) !== undefined) return false;
+    return current === undefined
+      ? saved.epoch !== epoch
+      : findByName(current, saved.name) !== undefined;
+  }
+
   /** The open replica, if it is the one that the catalogue has registered. */
   get serving(): RunningReplica | undefined {
     const { record, running } = this;
-    if (record === undefined || !isLive(record)) return undefined;
+    if (record === undefined || !isLive(record) || this.isForeign) return undefined;
     return record.identity?.lineage === running?.replica.identity.lineage ? running : undefined;
   }
 
@@ -111,8 +128,10 @@ export class HostedReplica {
   }
 
   /** Starts whatever is due. Called after each change, and every second. */
-  review(listed: LogRecord | undefined): void {
+  review(current: Catalogue | undefined): void {
     if (this.#isStopped || this.isRemoved) return;
+    this.#catalogue = current;
+    const listed = findRecord(current ?? [], this.key);
     // An earlier retention would trim the log, and an earlier state could undo its deletion.
     const saved = this.#label?.record;
     const record =
@@ -129,7 +148,7 @@ export class HostedReplica {
       .catch((error: unknown) => this.#fail(error))
       .finally(() => {
         this.#work = undefined;
-        if (this.#record !== record) this.review(this.#record);
+        if (this.#record !== record) this.review(this.#catalogue);
       });
   }
 

@@ -69,7 +69,7 @@ export class ReservedReplica {
   get #hosted(): HostedReplica | undefined {
     for (const replica of this.#parts.replicas.values()) {
       const { record } = replica;
-      if (record?.name === machineLogName && isLive(record)) return replica;
+      if (record?.name === machineLogName && isLive(record) && !replica.isForeign) return replica;
     }
     return undefined;
   }

@@ -38,13 +38,10 @@ const explanation = new RegExp(
   ].join('|'),
 );
 
-/** Restoring a backup on a replaced host is the most natural mistake, so every run has it. */
-const restoredMember: Mistake = {
-  number: 1,
-  directory: 'restored',
-  variables: 'right',
-  stop: 'kill',
-};
+/** Every run has the most natural mistake, and an incomplete repair of it. */
+const fixed = (['restored', 'restored, and emptied except for logs/'] as const).map(
+  (directory) => ['always', { number: 1, directory, variables: 'right', stop: 'kill' }] as const,
+);
 
 /** Starts the application, and resolves with whether it serves. */
 async function attempt(host: SecretHost, given: Variables): Promise<boolean> {
@@ -81,13 +78,16 @@ async function make(t: Test, site: HostSite, mistake: Mistake, exempt: Set<strin
     if (mistake.directory === 'intact') await host.progress();
     if (mistake.directory === 'empty' && !isAlone) await host.progress();
   }
-  if (!/ stored /.test(host.instance.output)) {
+  const hasServed = / stored /.test(host.instance.output);
+  if (hasServed) await host.shell.retry(guide.health);
+  // Further copies of a log would make the commands of later mistakes ambiguous.
+  if (!hasServed || /^re(stor|cover)ed/.test(mistake.directory)) {
     await host.instance.kill();
     await host.shell.run('rm -rf loglog-data');
     host.start();
     await host.progress();
+    await host.shell.retry(guide.health);
   }
-  await host.shell.retry(guide.health);
 }
 
 t.test(
@@ -99,7 +99,7 @@ t.test(
       const site = await HostSite.start(t, root, networks);
       const exempt = new Set<string>();
       const drawn = seeds(1, 50).map((seed) => [`seed ${seed}`, drawMistake(seed)] as const);
-      for (const [name, mistake] of [['always', restoredMember] as const, ...drawn]) {
+      for (const [name, mistake] of [...fixed, ...drawn]) {
         const { number, directory, variables: edit } = mistake;
         const title = `${name}: on app${number}, the directory is ${directory}, and the variables are ${edit}`;
         // The processes belong to the outer test, and outlive this one.
