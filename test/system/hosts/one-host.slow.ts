@@ -27,6 +27,7 @@ const explanation = new RegExp(
     'another process runs as',
     'belongs to node',
     'belongs to cluster',
+    'has an unregistered replica',
     'no process with the option peers',
     'a node with a secret needs peers',
     'LOGLOG_PEERS: ',
