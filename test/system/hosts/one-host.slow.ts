@@ -28,6 +28,7 @@ const explanation = new RegExp(
     'belongs to node',
     'belongs to cluster',
     'has an unregistered replica',
+    'lead to several clusters',
     'no process with the option peers',
     'a node with a secret needs peers',
     'LOGLOG_PEERS: ',
@@ -107,9 +108,9 @@ t.test(
         await t.test(title, { timeout }, (t) => make(t, site, mistake, exempt));
         if (!t.passing()) break;
       }
-      await Promise.all(
-        [site.production, site.staging].map((hosts) => site.checkOrders(t, hosts, exempt)),
-      );
+      // After a failure, the wrong host is still wrong, and its listings would only mislead.
+      const clusters = t.passing() ? [site.production, site.staging] : [];
+      await Promise.all(clusters.map((hosts) => site.checkOrders(t, hosts, exempt)));
       await Promise.all([site.production, site.staging].map(killAll));
     });
   },
