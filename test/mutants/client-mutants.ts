@@ -114,8 +114,8 @@ export const clientMutations: readonly Mutation[] = [
     'Discovery',
   ]),
   breaks('one name is one cluster', 'fastest-lineage', 'chooses between two serving lineages', [
-    'this.hasServingNode && isFirstReply',
-    'false',
+    'if (this.hasServingNode && isFirstReply)',
+    'if (false)',
     'ClusterIdentity',
   ]),
 ];

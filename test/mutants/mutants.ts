@@ -114,6 +114,7 @@ export const areas: readonly Area[] = [
       'client/two-clusters.test.js',
       'server/node/recorded-peers.test.js',
       'server/archive/local-volume.test.js',
+      'server/logs/disasters.test.js',
       'server/node/restored-member.slow.js',
       'server/node/wrong-peers.slow.js',
     ],

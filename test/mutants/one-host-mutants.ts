@@ -45,6 +45,11 @@ export const oneHostMutations: readonly Mutation[] = [
     'if (true)',
     'ClusterIdentity',
   ]),
+  breaks(alone, 'foreign-copy-served', 'serves a replica that another catalogue has registered', [
+    'findByName(current, saved.name) !== undefined',
+    'false',
+    'HostedReplica',
+  ]),
   breaks(alone, 'provisional-identity-binds', 'keeps a cluster that has not accepted the node', [
     '!(await isProvisional(disk, settings.directory, found))',
     'true',

@@ -2,12 +2,15 @@ import t from 'tap';
 import {
   newReplicaDirectory,
   replicaDirectory,
+  replicasIn,
   saveLabel,
 } from '../../../server/identity/replica-label.js';
+import { loadIdentity } from '../../../server/identity/identity.js';
 import { recoverNode } from '../../../server/offline/lineage.js';
 import { backUp, restore, startAlone } from '../../../testing/disaster-recovery.js';
 import type { MemoryDisk } from '../../../testing/memory-disk.js';
 import { clusterName, directory } from '../../../testing/simulated-cluster.js';
+import { collect, textsOf } from '../../client/helpers.js';
 import { LogsCluster } from './logs-cluster.js';
 
 /** Restores the default log on n1. The other nodes rejoin it, and keep only `logs/`. */
@@ -95,6 +98,31 @@ t.test('a catalogue from the middle of a creation does not create the log again'
   n3.disk.restore(complete);
   await restoreDefaultLog(site, await backUp(site.cluster, await site.cluster.leader()));
   t.strictSame(await site.read('a'), ['entry']);
+});
+
+t.test('a copy that another catalogue has registered is not served', async (t) => {
+  const site = await LogsCluster.start(3);
+  const old = await site.create('a');
+  await site.append('a', 'before');
+  await site.pass(500);
+  site.crash('n1');
+  const { clock, random } = site.cluster;
+  const { disk } = site.cluster.node('n1');
+  const { record } =
+    (await replicasIn(disk, directory)).find(({ key }) => key === old.key)?.label ?? {};
+  const { key, directory: copy } = newReplicaDirectory(directory, random);
+  await disk.rename(replicaDirectory(directory, old.key).directory, copy);
+  await site.run(recoverNode({ disk, clock, random }, copy, 'n1', clusterName));
+  const { lineage = 0 } = (await loadIdentity(disk, copy)) ?? {};
+  if (!record?.identity) throw new Error('the replica has no label');
+  const adopted = { ...record, key, epoch: 1, identity: { ...record.identity, lineage } };
+  await saveLabel(disk, copy, { name: 'a', record: adopted });
+  await site.append('a', 'after');
+  await site.start('n1');
+  await site.pass(10_000);
+  const entries = await site.use('a', (log) => collect(log.read({ node: 'n1' })));
+  t.strictSame(textsOf(entries), ['before', 'after']);
+  t.strictSame((await site.list()).unregistered, [{ name: 'a', key, node: 'n1' }]);
 });
 
 t.test('a recovered log replaces its old lineage, whose files are kept', async (t) => {
