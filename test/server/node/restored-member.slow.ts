@@ -111,7 +111,7 @@ t.test('it stops if the old cluster returns, but not for one node', { timeout },
 t.test('a first start waits for callers, and a takeover does not', { timeout }, async (t) => {
   const { cluster, stopOthers } = await recovered(t);
   await stopOthers();
-  const { awaitCallers } = WebSocketPeers.prototype;
+  const awaitCallers = Reflect.get(WebSocketPeers.prototype, 'awaitCallers');
   const waiting: string[] = [];
   const { peers = {}, ...options } = cluster.optionsOf('n1');
   let start = '';
