@@ -55,7 +55,10 @@ const directions: readonly (readonly [of: RegExp, mayImport: RegExp])[] = [
   [/^streams\/reply-status\.ts$/, /^(proto|streams\/state)\//],
   [/^streams\/state\//, /^(proto|common\/stream-names|machine|streams\/state\/)/],
   [/^records\/core\//, /^((proto\/copies|host\/versions)\.ts$|(machine|records\/core)\/)/],
-  [/^records\/(keys|locks)\/operations\.ts$/, /^records\/core\//],
+  [
+    /^records\/(keys|locks)\/(operations|encoded-value)\.ts$/,
+    /^records\/(core\/|keys\/encoded-value\.ts$)/,
+  ],
   [/^records\/jobs\/state\//, /^records\/(core|jobs\/state)\//],
   [
     /^records\/(machine|command|operations|operation-traits)\.ts$/,

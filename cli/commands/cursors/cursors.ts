@@ -16,7 +16,7 @@ import {
 } from '../../shared/command-options.js';
 import { consumerLines, lagCells } from '../../shared/consumer-table.js';
 import { formatTable, printResult, warn } from '../../shared/output.js';
-import { removeCommand, setCommand, showCommand, skipCommand } from './repair.js';
+import { removeSubcommand, setSubcommand, showSubcommand, skipSubcommand } from './repair.js';
 
 /** As in `loglog status`. A named log that is down would otherwise delay the list by the whole timeout of a call. */
 const namedLogTimeoutMs = 3000;
@@ -28,10 +28,10 @@ export function cursorsCommand(): Command {
       'List the cursors of consumers, and inspect or move one. Without a command, list them.',
     )
     .addCommand(listCommand(), { isDefault: true })
-    .addCommand(showCommand())
-    .addCommand(skipCommand())
-    .addCommand(setCommand())
-    .addCommand(removeCommand())
+    .addCommand(showSubcommand())
+    .addCommand(skipSubcommand())
+    .addCommand(setSubcommand())
+    .addCommand(removeSubcommand())
     .addHelpText('after', examples('loglog cursors', 'loglog cursors show mailer --log orders'));
 }
 

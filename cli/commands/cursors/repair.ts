@@ -98,7 +98,7 @@ function withTarget(
   return withClient(options, (client) => work(new Target(client, name, options)));
 }
 
-export function showCommand(): Command {
+export function showSubcommand(): Command {
   return subcommand(
     'show',
     'show the holder, next entry and last error of a consumer',
@@ -171,7 +171,7 @@ function skipAt({ cursor }: Target, { offset }: Entry): string {
   return cursorCommand('skip', cursor, [], ['--offset', `${offset}`]);
 }
 
-export function skipCommand(): Command {
+export function skipSubcommand(): Command {
   return subcommand('skip', 'move a consumer past its next entry', 'loglog cursors skip mailer')
     .description(
       'Move a cursor past its next entry, which stays in the log. While a consumer is running and reports no ' +
@@ -224,7 +224,7 @@ async function entryToSkip(
   return next;
 }
 
-export function setCommand(): Command {
+export function setSubcommand(): Command {
   return subcommand(
     'set',
     'move a consumer to an offset or a time',
@@ -268,7 +268,7 @@ function placementOf(position: string | undefined, since: Date | undefined): Pla
     : { since: parseTime(position) };
 }
 
-export function removeCommand(): Command {
+export function removeSubcommand(): Command {
   return subcommand(
     'remove',
     'remove a cursor, and stop its consumer',
