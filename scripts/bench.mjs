@@ -14,6 +14,7 @@ const programs = new Map(
     single: 'single/main.js',
     streams: 'streams/main.js',
     tables: 'tables/main.js',
+    width: 'width/main.js',
   }),
 );
 
