@@ -102,6 +102,14 @@ async function linkLibraries(t: Test, { code }: Snippet, directory: string): Pro
   await symlink(join(home, 'node_modules'), join(directory, 'node_modules'));
 }
 
+/** A program with such a call must stop at once. Each has a row on the upgrade page. The list is emptied after a release. */
+const removedCalls = [
+  {
+    call: /\.read\(\{[^}]*\bcursor:/,
+    step: /option cursor of read was removed in LogLog 0\.13\.0; move the body of the loop into await client\.consume\(/,
+  },
+];
+
 /** Omits the programs that are unchanged in the current guides, which project/package.slow.ts runs. */
 export async function runsGuides(t: Test, { root }: Release): Promise<void> {
   const [before, after] = await Promise.all([programsIn(root), programsIn(current.root)]);
@@ -113,6 +121,12 @@ export async function runsGuides(t: Test, { root }: Release): Promise<void> {
       const directory = t.testdir({});
       await linkLibraries(t, program, directory);
       const { exitCode, stdout, stderr } = await runSnippet(program, directory, 120_000);
+      const removed = removedCalls.find(({ call }) => call.test(program.code));
+      if (removed !== undefined) {
+        t.equal(exitCode, 1, 'exit code');
+        t.match(stderr, removed.step, 'the error has the upgrade step');
+        return;
+      }
       t.equal(exitCode, 0, 'exit code', { code: program.code, stderr });
       if (program.output !== undefined) t.equal(stdout, program.output);
     });

@@ -89,8 +89,9 @@ function watchJobs(target: object, method: string, isHandler = false): void {
       return result;
     };
   const original = Reflect.get(target, method) as Work;
-  const withJob: Work = (...args) =>
-    original.call(target, ...args.slice(0, -1), asJob(args.at(-1) as Work));
+  const withJob: Work = function (...args) {
+    return original.call(this, ...args.slice(0, -1), asJob(args.at(-1) as Work));
+  };
   Reflect.set(target, method, isHandler ? asJob(original) : withJob);
 }
 
@@ -135,6 +136,8 @@ export function withFault(
     const opened = await realOpen(options);
     if (instance !== undefined) return opened;
     instance = opened;
+    // The prototype also serves the clients of named logs.
+    watchJobs(Object.getPrototypeOf(opened.client), 'consume');
     watchJobs(opened.streams, 'consume');
     watchJobs(opened.locks, 'request');
     let calls = 0;
