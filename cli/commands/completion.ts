@@ -1,7 +1,7 @@
 /** `loglog completion`: shell completion scripts, generated from the command definitions. */
 import type { Option } from 'commander';
 import { Argument, Command } from 'commander';
-import { examples } from '../shared/command-options.js';
+import { examples, optionsAfter } from '../shared/command-options.js';
 import { printLines } from '../shared/output.js';
 
 /** A word that may follow, and what it means. */
@@ -44,9 +44,9 @@ export function completionCommand(createProgram: () => Promise<Command>): Comman
 /** Lists subcommands before their parent, because the first match is used. */
 function completed(command: Command, above = ''): Completed[] {
   const path = `${above}${command.name()}`;
-  const { commands, options } = command;
+  const { commands } = command;
   const inner = commands.flatMap((each) => completed(each, `${path} `));
-  return [...inner, { path, commands: commands.map(wordOf), options }];
+  return [...inner, { path, commands: commands.map(wordOf), options: optionsAfter(command) }];
 }
 
 function wordOf(command: Command): Word {

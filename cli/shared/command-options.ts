@@ -245,3 +245,16 @@ export function parseLimit(text: string): number {
 export function invalid(message: string): LogLogError {
   return new LogLogError('CONFIG_INVALID', message);
 }
+
+const defaultCommands = new WeakMap<Command, Command>();
+
+/** Adds the subcommand that runs if none is named. Commander does not reveal which one that is. */
+export function addDefaultCommand(parent: Command, command: Command): Command {
+  defaultCommands.set(parent, command);
+  return parent.addCommand(command, { isDefault: true });
+}
+
+/** The options that may follow the command's name. */
+export function optionsAfter(command: Command): readonly Option[] {
+  return [...command.options, ...(defaultCommands.get(command)?.options ?? [])];
+}

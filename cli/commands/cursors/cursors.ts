@@ -7,6 +7,7 @@ import { machineLogName } from '../../../proto/machine-log.js';
 import { isConsumerCursor } from '../../../proto/protective-cursors.js';
 import type { ClusterOptions, JsonOption } from '../../shared/command-options.js';
 import {
+  addDefaultCommand,
   callTimeoutMs,
   commandOnCluster,
   examples,
@@ -22,12 +23,11 @@ import { removeSubcommand, setSubcommand, showSubcommand, skipSubcommand } from 
 const namedLogTimeoutMs = 3000;
 
 export function cursorsCommand(): Command {
-  return new Command('cursors')
+  return addDefaultCommand(new Command('cursors'), listCommand())
     .summary('list, inspect and repair consumers')
     .description(
       'List the cursors of consumers, and inspect or move one. Without a command, list them.',
     )
-    .addCommand(listCommand(), { isDefault: true })
     .addCommand(showSubcommand())
     .addCommand(skipSubcommand())
     .addCommand(setSubcommand())
