@@ -14,6 +14,34 @@ type Row = [kind: Kind, properties: [key: string, value: Cell][]];
 /** The table repeats array indexes, so it is larger than the JSON. It must fit into one log entry. */
 export const exactBytesMax = 6 * 2 ** 20;
 
+/**
+ * A quick test for the usual state, which JSON preserves: ordinary objects and arrays of this realm, each reached once.
+ * If it fails, the state may still be valid.
+ */
+export function isPlainTree(state: unknown): boolean {
+  const objects = new Set<object>();
+  const isPlain = (value: unknown): boolean => {
+    if (typeof value === 'string' || typeof value === 'boolean' || value === null) return true;
+    if (typeof value !== 'object') return Number.isFinite(value) && !Object.is(value, -0);
+    return objects.size < objects.add(value).size;
+  };
+  if (!isPlain(state)) return false;
+  // The set grows during the loop.
+  for (const object of objects) {
+    const isArray = Array.isArray(object);
+    if (Object.getPrototypeOf(object) !== (isArray ? Array : Object).prototype) return false;
+    const keys = Reflect.ownKeys(object);
+    // The keys of an array are its indexes, then `length`, and then any others.
+    if (isArray && (keys.pop() !== 'length' || keys.length !== object.length)) return false;
+    for (const key of keys) {
+      const property = Object.getOwnPropertyDescriptor(object, key);
+      if (typeof key !== 'string' || !property?.enumerable || !isPlain(property.value))
+        return false;
+    }
+  }
+  return true;
+}
+
 /** Undefined if JSON preserves the state. Throws for properties that cannot be saved. The state has no cycles. */
 export function encodeExact(state: unknown): string | undefined {
   const indexes = new Map<object, number>();
