@@ -30,6 +30,7 @@ export const operationTraits: Readonly<Record<OperationName, OperationTraits>> =
   publishEvent: { since: 1, space: 'work' },
   setKey: { since: 3, space: 'work' },
   setKeyValue: { since: 4, space: 'work' },
+  renewKey: { since: 5, space: 'work' },
   incrementKey: { since: 3, space: 'work' },
 
   claim: { since: 1, space: 'claim' },

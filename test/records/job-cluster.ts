@@ -28,6 +28,7 @@ export type NewJob = Partial<RequestOf<'add'>['jobs'][number]>;
 export class JobProcess {
   readonly name: string;
   readonly clock: ProcessClock;
+  readonly client: Client;
   readonly jobs: RecordClient;
   readonly locks: Locks;
   readonly keys: Keys;
@@ -36,6 +37,7 @@ export class JobProcess {
   constructor(name: string, clock: ProcessClock, client: Client, host?: HostedRecords) {
     this.name = name;
     this.clock = clock;
+    this.client = client;
     this.jobs = new RecordClient(client, undefined, host?.relay);
     this.locks = new Locks(this.jobs, { host: 'host', pid: 1, program: name });
     this.keys = new Keys(this.jobs);

@@ -175,6 +175,7 @@ export class RandomCalls {
         expect,
       }),
       setKeyValue: () => ({ key, json: text, ttlMs, expect }),
+      renewKey: () => ({ key, ttlMs: ttlMs ?? 1, expect: expect ?? 1 }),
       incrementKey: () => ({ key, by: below(5) - 2, ttlMs }),
       deleteKey: () => ({ key, expect }),
       getKey: () => ({ key }),

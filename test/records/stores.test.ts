@@ -194,6 +194,25 @@ simulated('touch renews only the expiry', async (t, a) => {
   t.equal(await ttlOf(a, 'session/id'), 100, 'a response that outlasts its cookie changes nothing');
 });
 
+simulated('touch does not write the session to the log again', async (t, a) => {
+  const sessions = sessionsOf(a);
+  const user = 'x'.repeat(20_000);
+  const machines = a.client.log('_machines');
+  await sessions.set('id', session(a, 100_000, user));
+  await a.sleep(60_000);
+  const before = await machines.end();
+  await sessions.touch('id', session(a, 100_000, user));
+  const bytes = (await machines.end()).end - before.end;
+  t.ok(bytes > 0 && bytes < 1000, `${bytes} bytes`);
+  await a.sleep(60_000);
+  const [listed] = await sessions.all();
+  for (const loaded of [listed, await sessions.get('id')] as SessionData[]) {
+    t.has(loaded, { user });
+    await sessions.set('id', loaded);
+    t.equal(await ttlOf(a, 'session/id'), 40, 'a save after the first expiry keeps the session');
+  }
+});
+
 simulated('touch loses against a concurrent save or destroy', async (t, a, b) => {
   const [ours, theirs] = [sessionsOf(a), sessionsOf(b)];
   const race = async (interference: () => Promise<void>): Promise<SessionData | null> => {

@@ -35,12 +35,10 @@ export interface RunOptions {
 
 /** An application with a client of its own. */
 export class Caller extends JobProcess {
-  readonly client: Client;
   readonly streams: Streams;
 
   constructor(name: string, clock: ProcessClock, client: Client, streams: Streams) {
     super(name, clock, client);
-    this.client = client;
     this.streams = streams;
   }
 }

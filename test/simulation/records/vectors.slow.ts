@@ -236,6 +236,32 @@ t.test('the vector of version 5 erases events and outcomes, and repeats no batch
   t.same(states, ['1,1,3', '1,0,3', '0,0,3', '0,0,3', '0,0,0', '0,0,0']);
 });
 
+/** Renews a key with its version, and then with the version that this has replaced. */
+function stepsOfRenewal(): { timeMs: number; term: number; command: string }[] {
+  const timeMs = 1_700_000_000_000;
+  const renew = (ttlMs: number) => ['renewKey', { key: 'a', ttlMs, expect: 1000 * timeMs }];
+  const callsByTime = [
+    [0, [['setKey', { key: 'a', json: '1', ttlMs: 50 }]]],
+    [40, [renew(100), renew(900)]],
+    [139, []],
+    [140, [renew(100)]],
+  ] as const;
+  return callsByTime.map(([afterMs, calls], at) => ({
+    timeMs: timeMs + afterMs,
+    term: 1,
+    command: JSON.stringify({ session: 's', sequence: at + 1, calls }),
+  }));
+}
+
+t.test('the vector of a renewal keeps the value until the new expiry', async (t) => {
+  const store = await KeyValueStore.open(null);
+  const values = stepsOfRenewal().map(({ command, timeMs, term }) => {
+    store.transact(() => applyCommand(store, Buffer.from(command), timeMs, 5, term));
+    return store.get<{ json: string }>('ka')?.json;
+  });
+  t.same(values, ['1', '1', '1', undefined]);
+});
+
 for (const [version, release, own] of [
   [2, '0.8.0', [{ name: 'version 2', steps: stepsOfVersion2() }]],
   [
@@ -261,6 +287,7 @@ for (const [version, release, own] of [
     [
       { name: 'version 4', steps: stepsOfVersion4() },
       { name: 'version 5', steps: stepsOfVersion5() },
+      { name: 'renewal', steps: stepsOfRenewal() },
     ],
   ],
 ] as const) {
