@@ -1,10 +1,10 @@
 /** Creates a cluster's certificate authority (CA) and the certificates that it signs, without external programs. */
-import type { X509Certificate } from '@peculiar/x509';
-import * as x509 from '@peculiar/x509';
 import { webcrypto } from 'node:crypto';
 import { isIP } from 'node:net';
 import { LogLogError } from '../proto/errors.js';
 import { nodeUri } from './certificate-names.js';
+import type { X509Certificate } from './x509.js';
+import * as x509 from './x509.js';
 
 export const keyAlgorithm = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
 

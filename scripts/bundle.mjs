@@ -4,11 +4,12 @@
 //   Their files in dist/ then only re-export from the bundle, so every entry point and test shares one copy of each class.
 // - bundle/thread-main.js is the program of the node's worker thread, with its own copy of everything.
 //
-// Nothing is minified, and all packages but one stay outside. The replaced files are kept in test/modules/ for the mutants.
-import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+// Nothing is minified, and only the packages of inline-packages.mjs are included. The replaced files are kept in test/modules/ for the mutants.
+import { existsSync, mkdirSync, renameSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative, resolve, sep } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { build } from 'esbuild';
+import { inlinePackages } from './inline-packages.mjs';
 
 /** @typedef {import('esbuild').Plugin} Plugin */
 /** @typedef {{ path: string, names: [name: string, alias: string][] }} Place Where a module's exports are after bundling. */
@@ -29,7 +30,7 @@ const shared = {
 
 /** @param {string} dist */
 export async function bundle(dist) {
-  await bundleDecoder(dist);
+  await inlinePackages(dist);
   const outdir = join(dist, 'bundle');
   const thread = await build({
     ...shared,
@@ -58,28 +59,6 @@ export async function bundle(dist) {
     if (existsSync(`${file}.map`)) renameSync(`${file}.map`, kept.replace(/txt$/, 'map'));
     writeFileSync(file, reexport(place, dirname(file)));
   }
-}
-
-/**
- * As a dependency, the library would add a dozen modules to every start, and its `engines` would make Yarn refuse the
- * oldest releases of Node.js that LogLog supports.
- *
- * @param {string} dist
- */
-async function bundleDecoder(dist) {
-  const name = '@exodus/bytes';
-  const license = readFileSync(join(dist, '..', 'node_modules', name, 'LICENSE'), 'utf8');
-  const file = join(dist, 'common', 'text.js');
-  await build({
-    bundle: true,
-    platform: 'node',
-    format: 'esm',
-    entryPoints: [file],
-    outfile: file,
-    allowOverwrite: true,
-    banner: { js: `/*! ${name}\n\n${license}\n*/` },
-    logLevel: 'error',
-  });
 }
 
 /**

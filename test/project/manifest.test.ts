@@ -38,9 +38,9 @@ t.test("every imported package is declared, as Yarn's Plug'n'Play requires", asy
   const declared = { ...dependencies, ...optionalDependencies, ...peerDependencies };
   const used = new Set([...imported, ...Object.values(computedImports)]);
   t.strictSame(
-    [...used].filter((name) => !(name in declared)),
-    ['@exodus/bytes'],
-    'except the one that the build bundles',
+    [...used].filter((name) => !(name in declared)).toSorted(),
+    ['@exodus/bytes', '@peculiar/x509'],
+    'except those that the build bundles',
   );
 });
 
