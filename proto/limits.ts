@@ -55,6 +55,9 @@ export const keysMax = 262_144;
 /** The log remembers each key for at least so long, and rejects appends with new keys until it can. */
 export const keyMsMin = 120_000;
 
+/** Concurrent tail readers of one log on one node. */
+export const tailsMax = 16_384;
+
 /** Named cursors that the log remembers. */
 export const cursorsMax = 1024;
 

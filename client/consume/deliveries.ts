@@ -71,7 +71,7 @@ export class Deliveries {
     const feed = new BatchFeed(
       cluster,
       bounds,
-      { ...options, mayBeginLater: false, skipsReclaimed: true },
+      { ...options, mayBeginLater: false, skipsReclaimed: true, failsIfFull: false },
       signal,
     );
     try {

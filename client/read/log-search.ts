@@ -1,13 +1,15 @@
 /** Finds where a read with `since` or `last` begins, with a few small requests however long the log is. */
-import type { Batch } from '../../proto/batch.js';
+import type { Batch, BatchHeader } from '../../proto/batch.js';
 import { batchEnd, pointAfter } from '../../proto/batch.js';
 import type { ChainPoint } from '../../proto/chain-point.js';
 import { entriesOf } from '../../proto/entries.js';
 import { asLogLogError } from '../../proto/errors.js';
+import type { Page, ReadRequest } from '../../proto/service.js';
 import type { LogBounds, ReadableEnd, Route } from '../calls.js';
 import type { ClusterView } from '../cluster/cluster-view.js';
 import { isOldRecord } from '../../proto/machine-entries.js';
 import { HistoryGuard } from './history-guard.js';
+import { checkHeaderPage } from './page-checks.js';
 import { readPage, verifyPage } from './pages.js';
 
 /** The backward search doubles its step between these sizes. */
@@ -45,7 +47,7 @@ export class LogSearch {
 
   /** Returns the first retained offset. */
   async start(): Promise<number> {
-    if (this.#parts.known.end > 0) await this.#batchesAt(0, 1);
+    if (this.#parts.known.end > 0) await this.#headerAt(0);
     return this.#firstOffset;
   }
 
@@ -53,10 +55,10 @@ export class LogSearch {
   async since(timeMs: number): Promise<number> {
     let [low, high] = [0, this.#dataEnd];
     while (low < high) {
-      const [batch] = await this.#batchesAt(Math.floor((low + high) / 2), 1);
-      if (batch === undefined) low = this.#firstOffset;
-      else if (batch.header.timeMs < timeMs) low = batchEnd(batch.header);
-      else high = batch.header.offset;
+      const header = await this.#headerAt(Math.floor((low + high) / 2));
+      if (header === undefined) low = this.#firstOffset;
+      else if (header.timeMs < timeMs) low = batchEnd(header);
+      else high = header.offset;
     }
     return low;
   }
@@ -85,8 +87,8 @@ export class LogSearch {
 
   /** Returns a point that identifies the history before `offset`; undefined if none of that is retained. */
   async pointAt(offset: number): Promise<ChainPoint | undefined> {
-    const [batch] = offset > this.#firstOffset ? await this.#batchesAt(offset - 1, 1) : [];
-    return batch && pointAfter(batch.header);
+    const header = offset > this.#firstOffset ? await this.#headerAt(offset - 1) : undefined;
+    return header && pointAfter(header);
   }
 
   /** Returns the retained batches that overlap the range. */
@@ -101,22 +103,32 @@ export class LogSearch {
     return pages.flat();
   }
 
-  /** Returns the batches of one page at a committed offset, or none if the offset is trimmed. */
   async #batchesAt(offset: number, limit: number): Promise<Batch[]> {
+    const page = await this.#pageAt({ offset, limit });
+    return page === undefined ? [] : verifyPage(page, offset);
+  }
+
+  async #headerAt(offset: number): Promise<BatchHeader | undefined> {
+    const page = await this.#pageAt({ offset, limit: 1, isHeaderOnly: true });
+    return page && checkHeaderPage(page, offset);
+  }
+
+  /** Returns the page at a committed offset, or undefined if the offset is trimmed. */
+  async #pageAt(wanted: Omit<ReadRequest, 'waitMs'>): Promise<Page | undefined> {
     const { cluster, bounds, route, signal } = this.#parts;
-    const request = { offset, limit, waitMs: lagWaitMs, isLookup: true };
+    const request = { ...wanted, waitMs: lagWaitMs, isLookup: true };
     try {
       for (;;) {
         const page = await readPage(cluster, bounds, request, route, signal);
-        this.#history.checkRequired(page.lineage, offset);
+        this.#history.checkRequired(page.lineage, wanted.offset);
         this.#recordsEnd = Math.max(this.#recordsEnd, page.recordsEnd ?? 0);
-        if (page.batches.length > 0) return verifyPage(page, offset);
+        if (page.batches.length > 0) return page;
       }
     } catch (error) {
       const { code, firstOffset } = asLogLogError(error);
       if (code !== 'OFFSET_TRIMMED' || firstOffset === undefined) throw error;
       this.#firstOffset = Math.max(this.#firstOffset, firstOffset);
-      return [];
+      return undefined;
     }
   }
 }

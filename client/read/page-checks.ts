@@ -1,5 +1,6 @@
 /** Verifies the pages that a client receives. */
-import type { Batch, Chain } from '../../proto/batch.js';
+import type { Batch, BatchHeader, Chain } from '../../proto/batch.js';
+import { batchEnd, decodeHeader } from '../../proto/batch.js';
 import { BatchReader, RunningChain } from '../../proto/batch-reader.js';
 import { checkEntries } from '../../proto/entries.js';
 import { LogLogError } from '../../proto/errors.js';
@@ -47,6 +48,19 @@ export function checkPage(page: Page, offset: number): CheckedPage {
   const isExpected = batch.isAtEnd || (start <= offset && offset < start + batch.endAt);
   if (!isExpected) throw corrupt(start, `it does not contain offset ${offset}`);
   return { bytes, offset: start, next, lastAt };
+}
+
+/** Verifies the reply to `isHeaderOnly`, and throws like `checkPage`. Returns undefined for an empty page. */
+export function checkHeaderPage(page: Page, offset: number): BatchHeader | undefined {
+  if (page.batches.length === 0) return undefined;
+  const decoded = decodeHeader(page.batches);
+  if (!decoded.ok) {
+    if (decoded.newerBytes === undefined) throw corrupt(page.offset, decoded.reason);
+    throw unknown(page.offset, page.offset + decoded.newerBytes, decoded.reason);
+  }
+  const { header } = decoded;
+  if (header.offset <= offset && offset < batchEnd(header)) return header;
+  throw corrupt(page.offset, `it does not contain offset ${offset}`);
 }
 
 /** Decodes the first and the last batch. A page with one batch has one edge, and an empty page none. */

@@ -2,6 +2,7 @@
 import t from 'tap';
 import type { ReadOptions } from '../../client/read/read-options.js';
 import type { Entry } from '../../proto/entries.js';
+import { tailsMax } from '../../proto/limits.js';
 import { fc, runs } from '../support/seeds.js';
 import { EventSite, record } from './event-site.js';
 import { collect } from './helpers.js';
@@ -120,13 +121,8 @@ t.test('contradictory and invalid options are refused', async (t) => {
   for (const [options, message] of cases) await t.rejects(site.texts(options), { message });
 });
 
-t.test('a short read transfers little more than its entries', async (t) => {
-  const site = await EventSite.start(t, { node: { segmentBytesMax: 2 ** 22 } });
-  const small = Array<string>(20).fill('x'.repeat(100));
-  for (let i = 0; i < 200; i += 1) await site.run(site.log.append(small));
-  const beforeLarge = await site.run(site.log.append('x'));
-  await site.append('y'.repeat(200_000));
-  for (let i = 0; i < 20; i += 1) await site.run(site.log.append(small));
+/** The result reads with the options, and resolves with the bytes that the node has sent. */
+async function countTransfers(site: EventSite): Promise<(options: ReadOptions) => Promise<number>> {
   const { service } = await site.cluster.leader();
   const [tail, read] = [service.tail.bind(service), service.read.bind(service)];
   let bytes = 0;
@@ -143,6 +139,30 @@ t.test('a short read transfers little more than its entries', async (t) => {
         handlers.onPage(page);
       },
     });
+  return async (options) => {
+    bytes = 0;
+    if ((await site.texts(options)).length === 0) throw new Error('nothing was read');
+    await site.pass(100);
+    return bytes;
+  };
+}
+
+t.test('a search by time transfers only the batch that it finds', async (t) => {
+  const site = await EventSite.start(t, { node: { segmentBytesMax: 2 ** 22 } });
+  const imported = Array<string>(1000).fill('x'.repeat(200));
+  for (let i = 0; i < 30; i += 1) await site.run(site.log.append(imported));
+  const bytes = await (await countTransfers(site))({ since: 0, limit: 20 });
+  t.ok(bytes > 200_000 && bytes < 250_000, `${bytes} bytes`);
+});
+
+t.test('a short read transfers little more than its entries', async (t) => {
+  const site = await EventSite.start(t, { node: { segmentBytesMax: 2 ** 22 } });
+  const small = Array<string>(20).fill('x'.repeat(100));
+  for (let i = 0; i < 200; i += 1) await site.run(site.log.append(small));
+  const beforeLarge = await site.run(site.log.append('x'));
+  await site.append('y'.repeat(200_000));
+  for (let i = 0; i < 20; i += 1) await site.run(site.log.append(small));
+  const transferred = await countTransfers(site);
   for (const options of [
     { from: 5000, limit: 1 },
     { from: 5000, to: 5300 },
@@ -152,9 +172,26 @@ t.test('a short read transfers little more than its entries', async (t) => {
     { last: 20, to: 100_000 },
     { since: 0, limit: 1 },
   ]) {
-    bytes = 0;
-    t.not((await site.texts(options)).length, 0);
-    await site.pass(100);
+    const bytes = await transferred(options);
     t.ok(bytes > 0 && bytes < 64 * 1024, `${JSON.stringify(options)}: ${bytes} bytes`);
   }
+});
+
+t.test('a read fails only if every node has its limit of followers', async (t) => {
+  const site = await EventSite.start(t, { size: 3 });
+  await site.append('a');
+  const [first, second, third] = site.cluster.nodes.map(({ service }) => () => {
+    const handlers = { onPage: () => {}, onClose: () => {} };
+    return Array.from({ length: tailsMax }, () => service.tail({ offset: 0, limit: 0 }, handlers));
+  });
+  first?.();
+  second?.();
+  for (let i = 0; i < 5; i += 1) t.same(await site.texts({ limit: 1 }), ['a']);
+  await site.pass(100);
+  const tails = third?.() ?? [];
+  const refusal = { code: 'RESOURCE_EXHAUSTED', limit: tailsMax, message: /too many readers/ };
+  await t.rejects(site.texts({ limit: 1 }), refusal);
+  t.match(await site.run(site.follow({}).ended), refusal);
+  site.cluster.clock.after(3000, () => tails.pop()?.close());
+  t.same(await site.consumed('mailer'), ['a'], 'a consumer waits');
 });

@@ -5,7 +5,7 @@
 import type { Clock, Timer } from '../../../common/clock.js';
 import { Semaphore } from '../../../common/semaphore.js';
 import { LogLogError } from '../../../proto/errors.js';
-import { headerBytes } from '../../../proto/limits.js';
+import { headerBytes, tailsMax } from '../../../proto/limits.js';
 import type {
   WaitForCapacity,
   Page,
@@ -43,9 +43,6 @@ const archiveReadsMax = 32;
 
 /** The limit of reads that queue for the disk or the archive. */
 const diskReadsWaitingMax = 4096;
-
-/** The limit of concurrent tail readers. */
-export const tailsMax = 16_384;
 
 /** Credits of one tail reader: pages that it is ready to receive. */
 export const creditsMax = 1024;
@@ -117,18 +114,20 @@ export class Readers {
       );
     }
     if (request.offset < end) await waitForCapacity?.();
-    const page = await this.page(request.offset, request.limit);
+    const page = await this.page(request.offset, request.isHeaderOnly ? 1 : request.limit);
     this.positions.release(request.offset);
     if (page.next < page.commitOffset && !request.isLookup)
       this.positions.hold(page.next, page.next);
-    return page;
+    if (!request.isHeaderOnly) return page;
+    // A copy, because a view would be sent to another thread with its whole batch.
+    return { ...page, batches: Buffer.from(page.batches.subarray(0, headerBytes)) };
   }
 
   tail(request: TailRequest, handlers: TailHandlers<LogPage>): TailStream {
     checkOffset(request.offset);
     checkLimit(request.limit);
     if (this.#stopped !== null) throw this.#stopped;
-    if (this.#tails.size >= tailsMax) throw tooMany('tails are open', tailsMax);
+    if (this.#tails.size >= tailsMax) throw tooMany('readers follow this log', tailsMax);
     const tail = new Tail(this, request, handlers, () => this.#tails.delete(tail));
     this.#tails.add(tail);
     return tail;
