@@ -32,7 +32,7 @@ const adaptModules = {
       const contents = readFileSync(path, 'utf8')
         .replaceAll('import.meta.url', url)
         .replace(`'http-thread-main.js', ${url}`, "'http-thread-main.mjs', import.meta.url")
-        .replace(/^tuneV8\(\);$/m, tuning);
+        .replace(/(?<=\s)tuneV8\(\);$/m, tuning);
       return { contents };
     });
   },

@@ -24,7 +24,8 @@ import {
   namedLogOf,
   selectionOption,
 } from '../shared/log-selection.js';
-import { printLines, warn, withProgress } from '../shared/output.js';
+import { printLines, warn } from '../shared/output.js';
+import { withProgress } from '../shared/progress.js';
 import { logsIn, sourceEnvironment } from '../shared/stored-logs.js';
 import { collectOften } from '../shared/v8.js';
 import { checkBackupPath, isNamedLog, prepareDestination } from './restore/paths.js';

@@ -30,7 +30,8 @@ import {
   selectionOption,
   subjectOf,
 } from '../shared/log-selection.js';
-import { describeError, printLines, warn, withProgress } from '../shared/output.js';
+import { describeError, printLines, warn } from '../shared/output.js';
+import { withProgress } from '../shared/progress.js';
 import { sourceEnvironment, warnIfUnfinished } from '../shared/stored-logs.js';
 
 interface VerifyCommandOptions extends JsonOption, LogSelection {

@@ -1,7 +1,6 @@
 /** Opens the sockets of one address: the name lookup, TCP, an HTTP proxy's tunnel, TLS and HTTP/2. */
 import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
-import { request } from 'node:http';
 import type { Socket } from 'node:net';
 import { connect, isIP } from 'node:net';
 import type { ConnectionOptions } from 'node:tls';
@@ -109,6 +108,9 @@ async function openTunnel(socket: Socket, authority: string, proxy: HttpProxy): 
   if (proxy.credentials !== undefined)
     headers['Proxy-Authorization'] = `Basic ${Buffer.from(proxy.credentials).toString('base64')}`;
   const options = { method: 'CONNECT', path: authority, headers, createConnection: () => socket };
+  // Importing node:http also loads the WebSocket client, which would delay the start of every program.
+  const { request } = await import('node:http');
+  if (socket.destroyed) throw socket.errored ?? new Error('the connection was closed');
   const reply = await once(request(options).end(), 'connect');
   const [{ statusCode }, , firstBytes] = reply as [IncomingMessage, Socket, Buffer];
   if (statusCode !== 200) throw new Error(`HTTP status ${statusCode}`);

@@ -142,9 +142,9 @@ t.test('every documented log message exists in the source', async (t) => {
   );
 });
 
-/** Loads the commands that cli/main.ts registers. Importing that module would run the CLI. */
+/** Loads the commands that cli/program.ts registers. */
 function loadCommands(): Promise<Command[]> {
-  const loaders = readText('cli/main.ts').matchAll(
+  const loaders = readText('cli/program.ts').matchAll(
     /=>\s+\(await import\('\.\/(.+?)'\)\)\.(\w+)\(/g,
   );
   return Promise.all(
@@ -169,7 +169,7 @@ t.test('every CLI command is documented with its subcommands and flags', async (
   const section = (title: string): string =>
     sections.find((text) => text.split('\n', 1)[0]?.includes(title)) ?? '';
   const commands = await loadCommands();
-  t.equal(commands.length, readText('cli/main.ts').match(/\[\s*'[\w-]+',\s+async/g)?.length);
+  t.equal(commands.length, readText('cli/program.ts').match(/\[\s*'[\w-]+',\s+async/g)?.length);
   for (const command of commands) {
     const name = command.name();
     const text =

@@ -23,7 +23,8 @@ import {
   withClient,
 } from '../../shared/command-options.js';
 import { untilLeader, withTemporaryCluster } from '../../serve/local-cluster.js';
-import { printLines, startProgress } from '../../shared/output.js';
+import { printLines } from '../../shared/output.js';
+import { startProgress } from '../../shared/progress.js';
 
 const warmUpSeconds = 1;
 const secondsDefault = 10;

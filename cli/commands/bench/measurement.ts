@@ -2,7 +2,8 @@
 import { createHistogram } from 'node:perf_hooks';
 import type { Client, ClusterStatus, ReachableNode } from '../../../index.js';
 import type { Role } from '../../../proto/node-status.js';
-import { formatTable, startRates } from '../../shared/output.js';
+import { formatTable } from '../../shared/output.js';
+import { startRates } from '../../shared/progress.js';
 import type { LedgerCheck } from './ledger.js';
 
 export interface Span {
