@@ -127,3 +127,27 @@ t.test('a node frees short-lived buffers long before a major collection is due',
   );
   t.ok(peak < 56 * 2 ** 20, `buffers peaked at ${peak} bytes`);
 });
+
+t.test('an idle node stops its checks, and a collection resumes them', async (t) => {
+  const module = new URL('../../cli/shared/garbage.js', import.meta.url).href;
+  const program = `
+    import { syncBuiltinESMExports } from 'node:module';
+    import { setTimeout as sleep } from 'node:timers/promises';
+    import v8 from 'node:v8';
+    import { limitGarbage } from '${module}';
+    let calls = 0;
+    v8.getHeapStatistics = () => (calls++, { external_memory: 0, used_heap_size: 0 });
+    syncBuiltinESMExports();
+    limitGarbage();
+    let idle;
+    do {
+      idle = calls;
+      await sleep(100);
+    } while (calls > idle);
+    gc();
+    while (calls === idle) await sleep(10);
+    console.log('resumed');`;
+  const args = ['--expose-gc', '--input-type=module', '--eval', program];
+  const { stdout } = spawnSync(process.execPath, args, { env: {}, timeout: 30_000 });
+  t.equal(stdout.toString(), 'resumed\n');
+});
