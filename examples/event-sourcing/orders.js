@@ -4,7 +4,7 @@ import { LogLogError } from '@loglog/loglog';
 
 /** @typedef {import('@loglog/loglog').Streams} Streams */
 /** @typedef {{ type: 'placed', address: string } | { type: 'paid' | 'shipped' | 'cancelled' }} OrderEvent */
-/** @typedef {{ type: 'erased', paths: string[] }} Erasure */
+/** @typedef {{ type: 'erased', offsets: string[] }} Erasure */
 
 /** The events that each status allows. The status of an order is the type of its last event. */
 const allowed = new Map([
@@ -56,17 +56,28 @@ export async function change(streams, path, event) {
 }
 
 /**
- * Deletes the orders of a customer. A deletion is not an entry of the feed, so an event tells the projections first. After a
- * failure, call it again.
+ * Deletes the orders of a customer. A deletion is not an entry of the feed, so an event tells the projections first. That event
+ * is permanent, and a path names the customer, so it identifies each order by the offset after its first event. After a
+ * failure, call this again.
  * @param {Streams} streams
  * @param {string} customer
  */
 export async function erase(streams, customer) {
   const paths = [];
   for await (const { path } of streams.list({ prefix: `orders/${customer}/` })) paths.push(path);
+  const offsets = await Promise.all(paths.map((path) => placedOffset(streams, path)));
   await streams.create('orders/erasures', { contentType: 'application/json' });
-  await streams.append('orders/erasures', { type: 'erased', paths });
+  await streams.append('orders/erasures', { type: 'erased', offsets });
   await Promise.all(paths.map((path) => streams.delete(path)));
+}
+
+/**
+ * @param {Streams} streams
+ * @param {string} path
+ */
+async function placedOffset(streams, path) {
+  for await (const { nextOffset } of streams.read(path, { perAppend: true })) return nextOffset;
+  throw new Error(`${path} has no event`);
 }
 
 /**

@@ -22,7 +22,9 @@ export async function project(streams) {
   for (;;) {
     try {
       await pool.query(await readFile(new URL('schema.sql', import.meta.url), 'utf8'));
-      await follow(await streams.feed('orders/'), pool);
+      /** @type {import('@loglog/loglog').Feed<Event>} */
+      const feed = await streams.feed('orders/');
+      while (await follow(feed, pool));
     } catch (error) {
       if (hasCode(error, 'CLOSED')) return;
       console.error(error);
@@ -32,39 +34,41 @@ export async function project(streams) {
 }
 
 /**
- * Returns when another replica has moved the position.
+ * Returns false when another replica has moved the position. Otherwise it returns true after ten seconds, so that even an idle
+ * projection notices when its position is reset.
  * @param {import('@loglog/loglog').Feed<Event>} feed
  * @param {pg.Pool} pool
  */
 async function follow(feed, pool) {
   const { rows } = await pool.query("SELECT position FROM projections WHERE name = 'orders'");
   let from = rows[0].position;
+  const signal = AbortSignal.timeout(10_000);
   try {
-    for await (const { path, position, time, messages } of feed.read({ from, follow: true })) {
-      const queries = messages.map((event) => queryFor(path, time, event));
-      if (!(await move(pool, from, position, queries))) return;
-      from = position;
+    for await (const entry of feed.read({ from, follow: true, signal })) {
+      const queries = entry.messages.map((event) => queryFor(entry, event));
+      if (!(await move(pool, from, entry.position, queries))) return false;
+      from = entry.position;
     }
+    return true;
   } catch (error) {
     if (!hasCode(error, 'HISTORY_CHANGED')) throw error;
     // A restore has lost events that the table reflects, so build it again.
-    await move(pool, from, 'start', [{ text: 'DELETE FROM orders' }]);
+    return move(pool, from, 'start', [{ text: 'DELETE FROM orders' }]);
   }
 }
 
 /**
- * @param {string} path
- * @param {Date} time
+ * @param {import('@loglog/loglog').FeedEntry<Event>} entry
  * @param {Event} event
  * @returns {pg.QueryConfig}
  */
-function queryFor(path, time, event) {
+function queryFor({ path, time, nextOffset }, event) {
   if (event.type === 'erased')
-    return { text: 'DELETE FROM orders WHERE path = ANY ($1)', values: [event.paths] };
+    return { text: 'DELETE FROM orders WHERE placed_offset = ANY ($1)', values: [event.offsets] };
   if (event.type === 'placed') {
-    const text = `INSERT INTO orders VALUES ($1, $2, 'placed', $3)
-      ON CONFLICT (path) DO UPDATE SET address = $2, status = 'placed', changed = $3`;
-    return { text, values: [path, event.address, time] };
+    const text = `INSERT INTO orders VALUES ($1, $2, 'placed', $3, $4)
+      ON CONFLICT (path) DO UPDATE SET address = $2, status = 'placed', changed = $3, placed_offset = $4`;
+    return { text, values: [path, event.address, time, nextOffset] };
   }
   const text = 'UPDATE orders SET status = $2, changed = $3 WHERE path = $1';
   return { text, values: [path, event.type, time] };

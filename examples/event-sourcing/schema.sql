@@ -5,7 +5,8 @@ CREATE TABLE IF NOT EXISTS orders (
   path text PRIMARY KEY,
   address text NOT NULL,
   status text NOT NULL,
-  changed timestamptz NOT NULL
+  changed timestamptz NOT NULL,
+  placed_offset text NOT NULL UNIQUE
 );
 
 CREATE TABLE IF NOT EXISTS projections (name text PRIMARY KEY, position text NOT NULL);
