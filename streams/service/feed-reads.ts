@@ -8,7 +8,13 @@ import { encodeEntries, entryHeadBytes } from '../state/feed-entries.js';
 import type { Place } from '../state/feed-positions.js';
 import { FeedPositions, feedStart, isAfter } from '../state/feed-positions.js';
 import type { Visit, Walk } from '../state/feed-walks.js';
-import { feedEnd, placeSince, walkBackward, walkForward } from '../state/feed-walks.js';
+import {
+  feedEnd,
+  placeSince,
+  skipsLaterAppend,
+  walkBackward,
+  walkForward,
+} from '../state/feed-walks.js';
 import type { Feed } from '../state/feeds.js';
 import { feedChange, feedOf } from '../state/feeds.js';
 import type { Lineages } from '../state/lineages.js';
@@ -52,7 +58,7 @@ export async function locateFeed(
   await gateway.sweepIfDue();
   const view = new FeedView(gateway, prefix, gateway.parts.cold.cached);
   const placeOf = (bound: string): Place =>
-    bound === 'start' ? feedStart : bound === 'end' ? feedEnd(view) : view.placeOf(bound);
+    bound === 'start' ? feedStart : bound === 'end' ? feedEnd(view) : view.savedPlaceOf(bound);
   const start = sinceMs === undefined ? placeOf(from) : placeSince(view, sinceMs);
   return { from: view.positions.format(start), to: view.positions.format(placeOf(to)) };
 }
@@ -230,7 +236,18 @@ class FeedView implements Walk {
   placeOf(position: string): Place {
     const place = this.positions.parse(position);
     if (place !== undefined && ('path' in place || place.command < this.#nextId)) return place;
-    throw new Rejected(
+    throw this.#lostPosition();
+  }
+
+  /** For a position that the caller has supplied, which may be older than a reversion of the data directories. */
+  savedPlaceOf(position: string): Place {
+    const place = this.placeOf(position);
+    if ('command' in place && skipsLaterAppend(this, place)) throw this.#lostPosition();
+    return place;
+  }
+
+  #lostPosition(): Rejected {
+    return new Rejected(
       'HISTORY_CHANGED',
       `the feed of '${this.feed.prefix}' lacks this position: a restore or recovery has lost it, or it belongs to another or a removed feed; discard what was derived from the feed, and read again from 'start'`,
     );

@@ -5,7 +5,7 @@
  * | place                                     | position before the checksum                             |
  * | ----------------------------------------- | -------------------------------------------------------- |
  * | among the appends from before the feed    | `0`, the path in hexadecimal, `0`, 16 digits of position |
- * | in the index                              | `1`, 16 digits of the command's id, 6 of the number      |
+ * | in the index                              | `1`, 16 digits of command id, 6 of number, 16 of time    |
  */
 import { crc32 } from 'node:zlib';
 import type { Feed } from './feeds.js';
@@ -25,14 +25,23 @@ export interface IndexPlace {
   readonly number: number;
 }
 
-export type Place = EarlierPlace | IndexPlace;
+/** A data directory that is reverted to a copy reuses the ids of commands, but not their times. */
+export interface TimedPlace extends IndexPlace {
+  readonly timeMs: number;
+}
+
+export type Place = EarlierPlace | TimedPlace;
 
 export const feedStart: EarlierPlace = { path: '', end: 0 };
 
 /** After all earlier appends, and before the index. */
-export const indexStart = (feed: Feed): IndexPlace => ({ command: feed.id, number: 0 });
+export const indexStart = ({ id, timeMs }: Feed): TimedPlace => ({
+  command: id,
+  number: 0,
+  timeMs,
+});
 
-const pattern = /^(?:0((?:[1-9a-f][\da-f]){0,1024})0(\d{16})|1(\d{16})(\d{6}))[\da-f]{8}$/;
+const pattern = /^(?:0((?:[1-9a-f][\da-f]){0,1024})0(\d{16})|1(\d{16})(\d{6})(\d{16}))[\da-f]{8}$/;
 
 /** They sort like the places. */
 export function indexDigits({ command, number }: IndexPlace): string {
@@ -43,7 +52,7 @@ export function isPosition(text: unknown): boolean {
   return typeof text === 'string' && pattern.test(text);
 }
 
-export function isAfter(one: Place, other: Place): boolean {
+export function isAfter(one: EarlierPlace | IndexPlace, other: EarlierPlace | IndexPlace): boolean {
   if ('path' in one)
     return (
       'path' in other && (one.path === other.path ? one.end > other.end : one.path > other.path)
@@ -57,6 +66,8 @@ export class FeedPositions {
   readonly #feed: Feed;
   readonly #lineages: Lineages;
   readonly #checksums = new Map<number | undefined, string>();
+  /** The last time that was formatted. Consecutive entries mostly share it. */
+  #time = { timeMs: 0, digits: padded(0) };
 
   constructor(feed: Feed, lineages: Lineages) {
     this.#feed = feed;
@@ -68,15 +79,17 @@ export class FeedPositions {
       const path = Buffer.from(place.path).toString('hex');
       return `0${path}0${padded(place.end)}${this.#checksum(this.#feed.id)}`;
     }
-    return `1${indexDigits(place)}${this.#checksum(place.command)}`;
+    const { timeMs } = place;
+    if (timeMs !== this.#time.timeMs) this.#time = { timeMs, digits: padded(timeMs) };
+    return `1${indexDigits(place)}${this.#time.digits}${this.#checksum(place.command)}`;
   }
 
   /** Undefined for a position of another feed, or of a command that this history lacks. */
   parse(position: string): Place | undefined {
-    const [, path, end, command, number] = pattern.exec(position) ?? [];
+    const [, path, end, command, number, timeMs] = pattern.exec(position) ?? [];
     const place: Place =
       path === undefined
-        ? { command: Number(command), number: Number(number) }
+        ? { command: Number(command), number: Number(number), timeMs: Number(timeMs) }
         : { path: Buffer.from(path, 'hex').toString(), end: Number(end) };
     const isKnown = 'path' in place || shiftOf(this.#lineages, place.command) !== undefined;
     return isKnown && this.format(place) === position ? place : undefined;

@@ -8,7 +8,7 @@ import { chunksBackward, chunksBetween } from './chunks.js';
 import type { NewEntry, StoredEntry } from './feed-entries.js';
 import { entriesIn, hasData, pathOf } from './feed-entries.js';
 import { Members, pageAt, pageBefore, pageFrom, pageKey, pagesEnd } from './feed-index.js';
-import type { EarlierPlace, IndexPlace, Place } from './feed-positions.js';
+import type { EarlierPlace, IndexPlace, Place, TimedPlace } from './feed-positions.js';
 import { feedStart, indexStart, isAfter } from './feed-positions.js';
 import type { Feed } from './feeds.js';
 import { memberKey } from './feeds.js';
@@ -98,13 +98,9 @@ export function* walkBackward(
   const { store, data, feed } = walk;
   if ('command' in upTo) {
     const members = new Members(store, feed);
-    let key = pageBefore(store, feed, `${pageKey(feed, upTo)}\0`);
-    for (; key !== undefined; key = pageBefore(store, feed, key)) {
-      for (const entry of entriesIn(pageAt(store, key)).reverse()) {
-        if (isAfter(entry, upTo)) continue;
-        const start = members.startOf(entry);
-        yield { place: placeBefore(entry), isAppend: start < entry.end, isQuick: start === 0 };
-      }
+    for (const entry of entriesUpTo(walk, upTo)) {
+      const start = members.startOf(entry);
+      yield { place: placeBefore(entry), isAppend: start < entry.end, isQuick: start === 0 };
     }
   }
   const limit = 'path' in upTo ? upTo : undefined;
@@ -123,7 +119,7 @@ export function* walkBackward(
 }
 
 /** The place after the last entry. */
-export function feedEnd({ store, feed }: Walk): IndexPlace {
+export function feedEnd({ store, feed }: Walk): TimedPlace {
   const key = pageBefore(store, feed, pagesEnd(feed));
   return (key === undefined ? undefined : entriesIn(pageAt(store, key)).at(-1)) ?? indexStart(feed);
 }
@@ -145,8 +141,22 @@ export function placeSince(walk: Walk, timeMs: number): Place {
   return first === undefined ? end : placeBefore(first);
 }
 
-function placeBefore({ command, number }: StoredEntry): IndexPlace {
-  return { command, number: number - 1 };
+/** Whether a read that resumes at the place would skip an append that was made after the place was issued. */
+export function skipsLaterAppend(walk: Walk, place: TimedPlace): boolean {
+  const [last] = entriesUpTo(walk, place);
+  return last !== undefined && last.timeMs > place.timeMs;
+}
+
+function placeBefore({ command, number, timeMs }: StoredEntry): TimedPlace {
+  return { command, number: number - 1, timeMs };
+}
+
+/** From the newest to the oldest. */
+function* entriesUpTo({ store, feed }: Walk, upTo: IndexPlace): Generator<StoredEntry, void> {
+  let key = pageBefore(store, feed, `${pageKey(feed, upTo)}\0`);
+  for (; key !== undefined; key = pageBefore(store, feed, key))
+    for (const entry of entriesIn(pageAt(store, key)).reverse())
+      if (!isAfter(entry, upTo)) yield entry;
 }
 
 function* entriesAfter({ store, feed }: Walk, after: IndexPlace): Generator<StoredEntry, void> {
