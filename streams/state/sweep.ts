@@ -73,6 +73,12 @@ export function nextRemovalMs(store: KeyValues): number {
   return key === undefined ? Infinity : Number(key.split('/')[1]);
 }
 
+/** The first key under `due/`, if its time has come. */
+export function firstDueKey(store: KeyValues, timeMs: number): string | undefined {
+  const key = rawOf(store).firstKey(duePrefix);
+  return key !== undefined && key < duePrefix + padded(timeMs + 1) ? key : undefined;
+}
+
 /** Precedes the work of a command. */
 export function sweepBefore(step: SweepStep, isSweepCommand: boolean): void {
   if (!step.isLimitsVersion) {
@@ -153,10 +159,9 @@ function removeTrimmed(store: KeyValues, id: number, end: number, budget: Budget
 
 /** Deletes and returns the first keys under `due/` whose time has come, with their paths. */
 function takeDue({ store, timeMs }: SweepStep, limit: number): [string, string][] {
-  const first = rawOf(store).firstKey(duePrefix);
-  if (first === undefined) return [];
+  if (firstDueKey(store, timeMs) === undefined) return [];
   const to = duePrefix + padded(timeMs + 1);
-  const due = first < to ? [...store.entries<string>({ prefix: duePrefix, to, limit })] : [];
+  const due = [...store.entries<string>({ prefix: duePrefix, to, limit })];
   for (const [key] of due) store.delete(key);
   return due;
 }
