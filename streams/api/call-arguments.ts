@@ -249,8 +249,14 @@ export const createTypes: OptionTypes<StreamCreateOptions> = {
 
 export const forkTypes: OptionTypes<StreamForkOptions> = { at: offset, ...lifetimeTypes };
 
+/** A stream never ends at `'start'` or `'end'`, so a writer that retries after CONDITION_FAILED would do so forever. */
+const expectedOffset = {
+  ...offset,
+  accepts: (value: unknown) => value !== 'start' && value !== 'end' && offset.accepts(value),
+} as const;
+
 const writeTypes: OptionTypes<StreamWriteOptions> = {
-  expect: offset,
+  expect: expectedOffset,
   close: optionTypes.flag,
 };
 
@@ -265,7 +271,7 @@ export const appendTypes: OptionTypes<StreamAppendOptions> = {
   expect: {
     ...offset,
     what: `${offset.what}, or null for a new stream`,
-    accepts: (value) => value === null || offset.accepts(value),
+    accepts: (value) => value === null || expectedOffset.accepts(value),
   },
   sequence: {
     what: `text of at most ${textBytesMax} bytes, such as a number padded with zeros`,

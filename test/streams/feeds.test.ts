@@ -67,6 +67,23 @@ t.test(
 );
 
 t.test(
+  "a trim accepts 'start' and 'end', and a condition accepts neither",
+  simulated(async (t, { open }) => {
+    const streams = await open();
+    await streams.append('a', [1], isNew);
+    for (const expect of ['start', 'end']) {
+      t.equal(await codeOf(streams.append('a', [2], { expect })), 'OFFSET_INVALID');
+      t.equal(await codeOf(streams.pipe('a', [[2]], { expect })), 'OFFSET_INVALID');
+    }
+    await streams.trim('a', 'start');
+    t.same(await messagesOf(streams.read('a')), [1]);
+    await streams.trim('a', 'end');
+    await streams.append('a', [3]);
+    t.same(await messagesOf(streams.read('a')), [3]);
+  }),
+);
+
+t.test(
   'a feed has earlier appends by stream, and then all in commit order',
   simulated(async (t, { open, pause }) => {
     const streams = await open();
@@ -114,6 +131,22 @@ t.test(
     await (await writer.feed('o/')).remove();
     t.equal(await second, 'STREAM_NOT_FOUND');
     t.same(await messagesOf(reader.read('o/1')), [1], 'the streams remain');
+  }),
+);
+
+t.test(
+  'a feed has no expired stream, even if more expire at once than one command removes',
+  simulated(async (t, { cluster, open, pause }) => {
+    const streams = await open();
+    const feed = await streams.feed('o/');
+    const expiresAt = new Date(cluster.clock.wallMs() + 60_000);
+    await Promise.all(
+      Array.from({ length: 1000 }, (_, i) => streams.create(`o/${i}`, { content: [i], expiresAt })),
+    );
+    await streams.append('o/kept', [1], isNew);
+    await pause(expiresAt.getTime() - cluster.clock.wallMs() + 20);
+    t.equal((await all(streams.list())).length, 1);
+    t.equal((await all(feed.read())).length, 1);
   }),
 );
 
