@@ -178,7 +178,7 @@ async function leftoversIn(disk: Disk, directory: string): Promise<Obstacle[]> {
   });
 }
 
-/** The files of a deleted log of entries are no concern, unless it is known to have had built-in machines. */
+/** Any log can have had streams, and the node does not open a deleted or replaced one to find out. */
 function closedReplica(path: string, hosted: HostedReplica | undefined): Obstacle[] {
   const { record, name } = hosted ?? {};
   if (record === undefined) {
@@ -192,8 +192,11 @@ function closedReplica(path: string, hosted: HostedReplica | undefined): Obstacl
         waitMs: stalledMsMax,
       },
     ];
-  if (record.owner !== 'streams' && !isMachineLog(name)) return [];
-  return [{ reason: `${path} has a ${record.state} copy of log ${name}; delete it`, waitMs: 0 }];
+  const remedy =
+    record.state === 'deleted'
+      ? 'delete the directory, or wait until the node removes it an hour after the deletion'
+      : 'delete the directory';
+  return [{ reason: `${path} has a ${record.state} copy of log ${name}; ${remedy}`, waitMs: 0 }];
 }
 
 async function storesIn(disk: Disk, directory: string): Promise<string[]> {

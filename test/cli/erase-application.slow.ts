@@ -133,6 +133,23 @@ t.test('streams that only a client runs in a named log are erased', async (t) =>
   t.same(filesWith(directory, text), []);
 });
 
+t.test('the files of a deleted log are named', async (t) => {
+  const { directory, loglog, erase } = await application(t);
+  const text = newMarker();
+  await loglog.client.logs.create('own');
+  const streams = await Streams.open(loglog.client.log('own'));
+  await streams.create(text, { content: { text } });
+  await streams.delete(text);
+  await streams.close();
+  await loglog.client.logs.delete('own');
+  const { status, stderr } = await erase();
+  t.equal(status, 6);
+  const [, path = ''] = /(\S+) has a deleted copy of log own; delete the dir/.exec(stderr) ?? [];
+  await rm(path, { recursive: true });
+  t.has(await erase(), { status: 0, stderr: '' });
+  t.same(filesWith(directory, text), []);
+});
+
 t.test('it requires read, and admin for every log', async (t) => {
   const site = await planWithTls(t, 1);
   const rules = {
