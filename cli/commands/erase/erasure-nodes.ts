@@ -50,6 +50,7 @@ export class ErasureNodes {
         erasureServices.logs,
         { offsets },
         surveyTimeoutMs,
+        absent,
       );
       return [id, survey] as const;
     });
@@ -62,7 +63,7 @@ export class ErasureNodes {
     { service, log }: { readonly service: ErasureService; readonly log: string },
     step: MachineStep,
   ): Promise<MachineReply | null> {
-    return this.#call(node, service, { log, step }, timeoutMsMax);
+    return this.#call(node, service, { log, step }, timeoutMsMax, unfinished);
   }
 
   async #call<Reply>(
@@ -70,6 +71,7 @@ export class ErasureNodes {
     service: ErasureService,
     request: object,
     timeoutMs: number,
+    describeOutage: (node: string, reason: string) => string,
   ): Promise<Reply> {
     const { clock } = this.#client.environment;
     const signal = this.#signal;
@@ -85,16 +87,26 @@ export class ErasureNodes {
         if (!outageCodes.has(code))
           throw new LogLogError(code, `cannot erase on node ${node}: ${message}`, { cause });
         endMs ??= clock.monotonicMs() + outageMsMax;
-        if (clock.monotonicMs() >= endMs) throw absent(node, message, cause);
+        if (clock.monotonicMs() >= endMs)
+          throw new LogLogError(
+            'UNAVAILABLE',
+            `deleted data remains: ${describeOutage(node, message)}; then repeat this command`,
+            { cause },
+          );
       }
       await sleep(clock, retryMs, signal);
     }
   }
 }
 
-function absent(node: string, reason: string, cause: unknown): LogLogError {
-  const message =
-    `deleted data remains: node ${node} is down or lags (${reason}); start it and let it catch up, ` +
-    'or remove it from the cluster and destroy its data directory; then repeat this command';
-  return new LogLogError('UNAVAILABLE', message, { cause });
+function absent(node: string, reason: string): string {
+  return (
+    `node ${node} is down or lags (${reason}); start it and let it catch up, ` +
+    'or remove it from the cluster and destroy its data directory'
+  );
+}
+
+/** A running node also fails a step, as on a full disk, and may have the only copy of the data. */
+function unfinished(node: string, reason: string): string {
+  return `node ${node} has not completed its part (${reason}); resolve what 'loglog status' reports`;
 }

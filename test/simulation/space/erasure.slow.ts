@@ -114,3 +114,15 @@ t.test('a node whose disk hangs is named', async (t) => {
   };
   await jobs.run(scenario());
 });
+
+t.test('full disks are named, without advice to destroy a running node', async (t) => {
+  const jobs = await start(firstSeed);
+  const scenario = async (): Promise<void> => {
+    await deleteSecrets(jobs);
+    for (const { disk } of jobs.cluster.nodes) disk.full = true;
+    const failure = String(await erase(jobs).catch((error: unknown) => error));
+    t.match(failure, /disk/);
+    t.notMatch(failure, /is down|destroy/);
+  };
+  await jobs.run(scenario());
+});
