@@ -136,16 +136,17 @@ t.test(
 
 t.test(
   'a feed has no expired stream, even if more expire at once than one command removes',
-  simulated(async (t, { cluster, open, pause }) => {
+  simulated(async (t, { open, pause }) => {
     const streams = await open();
     const feed = await streams.feed('o/');
-    const expiresAt = new Date(cluster.clock.wallMs() + 60_000);
+    await streams.append('o/kept', [1], isNew);
+    const [{ time }] = (await all(feed.read())) as [FeedEntry];
+    const expiresAt = new Date(time.getTime() + 5000);
     await Promise.all(
       Array.from({ length: 1000 }, (_, i) => streams.create(`o/${i}`, { content: [i], expiresAt })),
     );
-    await streams.append('o/kept', [1], isNew);
-    await pause(expiresAt.getTime() - cluster.clock.wallMs() + 20);
-    t.equal((await all(streams.list())).length, 1);
+    t.equal((await all(feed.read())).length, 1001);
+    while ((await all(streams.list({ prefix: 'o/999' }))).length > 0) await pause(20);
     t.equal((await all(feed.read())).length, 1);
   }),
 );
