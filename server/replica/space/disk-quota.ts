@@ -77,10 +77,14 @@ export class DiskQuota {
     return bytes < 0 ? Infinity : bytes;
   }
 
-  /** Whether the log has grown enough for the last measurement to be misleading. */
+  /**
+   * Whether the log has grown enough for the last measurement to be misleading. With many logs, each has a small share,
+   * and must be measured well before it reaches its limit.
+   */
   get isOutdated(): boolean {
-    const grownBytes = this.#parts.store.durableOffset - this.#measuredAt;
-    return grownBytes > Math.max(this.freeBytes / 16, this.reserveBytes / 16);
+    const { store, logCount } = this.#parts;
+    const grownBytes = store.durableOffset - this.#measuredAt;
+    return grownBytes > Math.max(this.freeBytes, this.reserveBytes) / Math.max(16, 8 * logCount());
   }
 
   /** Why appends do not fit, for status and metrics; null if they do. */

@@ -2,6 +2,7 @@
 import type { Test } from 'tap';
 import t from 'tap';
 import type { Client } from '../../../client/client.js';
+import { DiskQuota } from '../../../server/replica/space/disk-quota.js';
 import { SimulatedCluster } from '../../../testing/simulated-cluster.js';
 
 const diskRoomBytes = 2 ** 20;
@@ -90,3 +91,17 @@ t.test(
     await cluster.close();
   },
 );
+
+t.test('among many logs, a fast writer is not refused while the disk has space', async (t) => {
+  const options = { size: 1, diskRoomBytes: 16 * 2 ** 20, diskDelayMs: () => 1 };
+  const cluster = await SimulatedCluster.start(options);
+  t.teardown(() => cluster.close());
+  const client = cluster.client();
+  for (let i = 0; i < 23; i += 1)
+    await cluster.clock.run(client.logs.create(`log-${i}`, { replicaCount: 1 }));
+  await cluster.clock.pass(2000);
+  const checks = t.capture(DiskQuota.prototype, 'check', DiskQuota.prototype.check);
+  await append(cluster, client, 100);
+  const results = checks().map((call) => ('returned' in call ? call.returned : call));
+  t.strictSame(new Set(results), new Set([undefined]));
+});
