@@ -125,12 +125,13 @@ export class Reductions {
     });
   }
 
-  /** 0 if the offset is already trimmed. `apply` reports that, unless the request is a producer's retry. */
+  /** 0 if the offset is already trimmed, or belongs to a lost history. `apply` reports that, unless the request is a producer's retry. */
   async #trimPosition(path: string, offset: string): Promise<number> {
     try {
       return (await this.#perform('locate', { path, offset, isRead: false })).position;
     } catch (error) {
-      if (hasCode(error, 'OFFSET_TRIMMED') || hasCode(error, 'STREAM_DELETED')) return 0;
+      const codes = ['OFFSET_TRIMMED', 'STREAM_DELETED', 'HISTORY_CHANGED'] as const;
+      if (codes.some((code) => hasCode(error, code))) return 0;
       throw error;
     }
   }
