@@ -29,6 +29,7 @@ const examples: Readonly<Record<string, string>> = {
   '<bytes>': '48MiB',
   '<duration>': '7s',
   '<count>': '2',
+  '<number>': '12345',
   '<level>': 'error',
   '<url>': 's3://bucket/prefix',
 };

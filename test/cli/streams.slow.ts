@@ -57,8 +57,12 @@ t.test('tail decodes the reserved log, and the default log has only entries', as
     '[streams: create orders contentType=application/json]',
   ]);
   t.notOk(decoded.includes('three'));
-  t.match(decoded.at(-1), /^\[streams: append orders.*] \[{"item":"tea"}]$/);
-  t.has((await shell.json('tail', '--log', '_machines', '-n', '1')).operations, [
+  // A comparison of the replicas can follow at any time.
+  const at = decoded.findLastIndex((line) => !line.startsWith('[streams: compare'));
+  t.match(decoded[at], /^\[streams: append orders.*] \[{"item":"tea"}]$/);
+  const entries = await shell.lines('tail', '--log', '_machines', '--json');
+  const operations = entries.flatMap((line) => JSON.parse(line).operations);
+  t.has(operations.filter(({ op }) => op !== 'compare').slice(-1), [
     { machine: 'streams', op: 'append', path: 'orders', data: btoa('[{"item":"tea"}]') },
   ]);
   t.same(await shell.lines('tail', '-n', '2'), ['two', 'three']);

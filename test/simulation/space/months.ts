@@ -17,8 +17,8 @@ const capBytes = 32 * KiB;
 /** Per log: the minimum garbage of a snapshot and what arrives during one, a segment, and the reserve files. */
 const slackBytes = 2 * MiB;
 
-/** Each has a bounded size, and stays once it exists: the tokens of deleted groups, and the total of the outages. */
-const permanentKeys = new Set(['groups-deleted', 'outages']);
+/** Each stays once it exists, and does not grow with use: the tokens of deleted groups, the lineages, and the total of the outages. */
+const permanentKeys = new Set(['groups-deleted', 'lineages', 'outages']);
 
 export interface MonthsOptions {
   readonly seed: number;
