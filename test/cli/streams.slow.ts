@@ -23,6 +23,27 @@ t.test('JSON lines keep their digits, and a consumer resumes', async (t) => {
   t.same(await shell.lines('streams', 'list', 'or'), [`orders\tapplication/json\t${offset}\topen`]);
 });
 
+t.test(
+  'list prints readable paths that name their streams, and no control character',
+  async (t) => {
+    const stored = ['n/%1B%C2%9B%E2%80%AE%C2%A0', 'n/%FF', 'n/a%20b%2Fc'];
+    const readable = ['n/❤️', 'n/👩‍💻', 'n/zoë'];
+    await using client = node.client();
+    await using streams = await Streams.open(client);
+    for (const path of [...stored, ...readable]) await streams.create(path);
+    const paths = (await shell.lines('streams', 'list', 'n/')).map(
+      (line) => line.split('\t')[0] ?? '',
+    );
+    t.same(paths.toSorted(), [...stored, ...readable].toSorted());
+    const listed = await shell.lines('streams', 'list', 'n/', '--json');
+    t.same(
+      listed.map((line) => JSON.parse(line).path),
+      paths.map((path) => (stored.includes(path) ? path : encodeURI(path))),
+    );
+    for (const path of paths) t.ok(await streams.delete(path), path);
+  },
+);
+
 t.test('tail follows a stream until it is closed', async (t) => {
   t.match(await shell.run(['streams', 'append', 'notes', 'a']), { status: 1, stderr: '--create' });
   await shell.lines('streams', 'append', 'notes', '--create', 'text/plain', 'a');
