@@ -4,8 +4,10 @@ import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import { createServer } from 'node:http';
 import { Command, Option } from 'commander';
+import { internal } from '../../client/internal.js';
 import { listen } from '../../common/listen.js';
 import { quiet } from '../../common/logger.js';
+import type { Client } from '../../index.js';
 import type { ConsoleHandler } from '../../server/index.js';
 import { consolePath, openSecurity, routeUpgrades } from '../../server/index.js';
 import { localHost } from '../serve/local-cluster.js';
@@ -22,6 +24,8 @@ import { printLines } from '../shared/output.js';
 import { targetFlags } from '../shared/suggested-command.js';
 import { openStreams } from './streams/stream-data.js';
 
+const nameTimeoutMs = 5000;
+
 export function consoleCommand(): Command {
   return new Command('console')
     .summary('serve the web console of a running application or cluster')
@@ -37,13 +41,9 @@ export function consoleCommand(): Command {
     .addHelpText('after', examples('loglog console --data ./data'))
     .action((options: ClusterOptions & { readonly port?: number }) =>
       withClient(options, async (client, attached) => {
-        const {
-          clusterName = 'loglog',
-          retainBytes,
-          retainAgeMs,
-          retainFreeBytes,
-          archiveRetainAgeMs,
-        } = attached?.options ?? {};
+        const { retainBytes, retainAgeMs, retainFreeBytes, archiveRetainAgeMs } =
+          attached?.options ?? {};
+        const clusterName = await clusterNameOf(client);
         const isRunning = attached?.isStopped === false;
         await using streams = await openStreams(client);
         const handler = await openConsole({
@@ -56,7 +56,7 @@ export function consoleCommand(): Command {
           retention: isRunning
             ? { retainBytes, retainAgeMs, retainFreeBytes, archiveRetainAgeMs }
             : undefined,
-          access: (await openSecurity({ clusterName, logger: quiet })).access,
+          access: (await openSecurity({ clusterName: 'console', logger: quiet })).access,
           addresses: [],
           origins: [],
         });
@@ -65,6 +65,18 @@ export function consoleCommand(): Command {
         handler.close();
       }),
     );
+}
+
+/** Only the reply of ReadBase has the name, and it needs the permission `read`. Undefined if no node tells it. */
+async function clusterNameOf(client: Client): Promise<string | undefined> {
+  const { view } = client[internal];
+  const request = { position: 0, ...view.identity() };
+  const status = await client.status({ timeoutMs: nameTimeoutMs });
+  const signal = AbortSignal.timeout(nameTimeoutMs);
+  const replies = status.nodes.flatMap(
+    ({ id }) => view.findService(id)?.readBase(request, signal) ?? [],
+  );
+  return (await Promise.any(replies).catch(() => undefined))?.clusterName;
 }
 
 /** Any user of the host can connect to a loopback port, so only requests below a random path are served. Returns the URL. */

@@ -49,6 +49,8 @@ interface Survey {
   readonly timeMs: number;
   readonly status: ClusterStatus;
   readonly check: LogsCheck;
+  /** The default log is first. */
+  readonly rows: readonly LogRow[];
 }
 
 type MachinesCheck = Required<Pick<LogsCheck, 'shards' | 'consumers' | 'groups' | 'jobs'>>;
@@ -95,6 +97,7 @@ export class ClusterSurvey {
   #lastMachines: { readonly check: MachinesCheck; readonly atMs: number } | undefined;
   /** The commit offsets of named logs in the previous survey, by key. */
   #earlier = new Map<string, number>();
+  #previous: Survey | undefined;
 
   constructor(sources: Sources) {
     this.#client = sources.client;
@@ -103,26 +106,27 @@ export class ClusterSurvey {
 
   /** Includes the default and the reserved log, whose status every client may request, and the named logs that are visible. */
   async overview({ sees, reads }: Visibility, routes: readonly Route[]): Promise<Overview> {
-    const { timeMs, status, check } = await this.#survey.get(surveyAgeMsMax, () => this.#load());
+    const { timeMs, status, check, rows } = await this.#survey.get(surveyAgeMsMax, () =>
+      this.#load(),
+    );
     const visible: LogsCheck = {
       ...check,
       logs: check.logs.filter(({ log }) => log.name === machineLogName || sees(log.name)),
       unregistered: check.unregistered.filter(({ name }) => sees(name)),
       zoneRisks: check.zoneRisks.filter(({ log }) => log === '' || sees(log)),
     };
-    const first = defaultLogRow(status, this.#sources.retention);
-    const hasArchive = first.archive !== undefined;
     const findings = findingsOf(status, visible, timeMs);
     if (this.#sources.hasApplication?.() === false) findings.push(applicationStopped);
     return {
       timeMs,
       term: status.term,
-      nodes: status.nodes.map((node) => nodeRow(node, first.leader)),
-      logs: [first, ...visible.logs.map((log) => listedLogRow(log, hasArchive))].map((log) => ({
-        ...log,
-        ...(log.name === machineLogName && { retention: first.retention }),
-        prefix: routes.find(({ logs }) => logs.includes(log.name))?.prefix,
-      })),
+      nodes: status.nodes.map((node) => nodeRow(node, rows[0]?.leader)),
+      logs: rows
+        .filter(({ name }) => name === '' || name === machineLogName || sees(name))
+        .map((log) => ({
+          ...log,
+          prefix: routes.find(({ logs }) => logs.includes(log.name))?.prefix,
+        })),
       faultTolerance: faultTolerance(status, visible).text,
       findings: groupedByKind(findings.filter(({ sourceLogs = [] }) => sourceLogs.every(reads))),
     };
@@ -153,7 +157,28 @@ export class ClusterSurvey {
         ...namedLogRisks(list.logs, withZones(hosts, status.nodes)),
       ],
     };
-    return { timeMs, status, check: { ...check, ...(await this.#checkMachines(status, check)) } };
+    const machines = await this.#checkMachines(status, check);
+    const rows = this.#rowsOf(status, isReachable ? check : undefined);
+    this.#previous = { timeMs, status, check: { ...check, ...machines }, rows };
+    return this.#previous;
+  }
+
+  /** Without `check`, no node has listed the logs, so they are those of the previous survey. */
+  #rowsOf(status: ClusterStatus, check: LogsCheck | undefined): LogRow[] {
+    const { retention } = this.#sources;
+    const { rows: previous = [], timeMs } = this.#previous ?? {};
+    const first = defaultLogRow(status, retention);
+    const named =
+      check?.logs.map((log) => listedLogRow(log, first.archive !== undefined)) ??
+      previous.slice(1).map(withoutReplicas);
+    return [first, ...named].map((listed) => {
+      const row = listed.name === machineLogName ? { ...listed, retention } : listed;
+      if (row.replicas.some(({ lagBytes }) => lagBytes !== undefined)) return row;
+      const known = previous.find(({ name }) => name === row.name);
+      const asOfMs = known?.bytes === undefined ? undefined : (known.asOfMs ?? timeMs);
+      const archive = known?.archive && {};
+      return { ...row, commitOffset: known?.commitOffset, bytes: known?.bytes, asOfMs, archive };
+    });
   }
 
   /** During an outage these checks run into their timeouts, which must not delay the state of the nodes. */
@@ -232,6 +257,10 @@ function defaultLogRow(status: ClusterStatus, retention: Retention | undefined):
     retention,
     archive: archiveLag(status),
   };
+}
+
+function withoutReplicas({ name, retention, replicas }: LogRow): LogRow {
+  return { name, retention, state: 'no leader', replicas: replicas.map(({ node }) => ({ node })) };
 }
 
 function listedLogRow(checked: CheckedLog, hasArchive: boolean): LogRow {

@@ -33,6 +33,9 @@ export const reservedLog = '_machines';
 /** The server sends a message at least this often. */
 export const heartbeatMs = 1000;
 
+/** The page marks what it shows as outdated if a refresh takes longer than this. */
+export const overdueMs = 5000;
+
 /** `log` is empty for the default log. */
 export interface Queries {
   overview: { input: object; result: Overview };
@@ -47,10 +50,8 @@ export interface Queries {
   };
   streams: { input: { prefix: string; after?: string | undefined }; result: StreamPage };
   stream: { input: { path: string }; result: StreamDetails };
-  streamData: {
-    input: { path: string; from: string; at: number };
-    result: Slice & { nextOffset: string };
-  };
+  /** The range that starts at the place, or with `isBefore` ends there. */
+  streamData: { input: { path: string; isBefore?: boolean } & StreamPlace; result: StreamRange };
   streamTail: { input: { path: string }; result: StreamUpdate };
   streamSearch: {
     input: { path: string; text: string } & StreamPlace;
@@ -86,6 +87,8 @@ export type ToPage =
   | { readonly type: 'heartbeat' }
   | { readonly type: 'result'; readonly id: number; readonly result: unknown }
   | { readonly type: 'failed'; readonly id: number; readonly failure: Failure }
+  /** The next result has taken `overdueMs` so far. The query continues. */
+  | { readonly type: 'overdue'; readonly id: number }
   /** The server closes the connection. */
   | { readonly type: 'refused'; readonly failure: Failure };
 
@@ -93,10 +96,13 @@ export interface Failure {
   readonly code: string;
   readonly message: string;
   readonly isTemporary: boolean;
+  /** The log, stream, group or offset does not exist, but it may later. */
+  readonly isMissing: boolean;
 }
 
 export interface Welcome {
-  readonly clusterName: string;
+  /** Absent if the console cannot find it out. */
+  readonly clusterName?: string | undefined;
   /** Shell text with which a command selects what the console shows, such as `--data /srv/copy`. */
   readonly target: string;
   /** Absent if the node does not authenticate clients. */
@@ -110,6 +116,7 @@ export interface Overview {
   readonly timeMs: number;
   readonly term: number;
   readonly nodes: readonly NodeRow[];
+  /** While no node is reachable, the logs that were last known. */
   readonly logs: readonly LogRow[];
   /** A phrase that says how many hosts may be lost. */
   readonly faultTolerance: string;
@@ -138,9 +145,12 @@ export interface LogRow {
   /** The prefix of the streams that a shard serves. Absent unless this process serves streams. */
   readonly prefix?: string | undefined;
   readonly leader?: string | undefined;
-  readonly commitOffset: number;
+  /** Absent, like `bytes`, if the console has not seen a replica running. */
+  readonly commitOffset?: number | undefined;
   /** On the disk of the largest replica. */
-  readonly bytes: number;
+  readonly bytes?: number | undefined;
+  /** Set while no replica is running: when `commitOffset` and `bytes` were reported. */
+  readonly asOfMs?: number | undefined;
   readonly replicas: readonly ReplicaRow[];
   /** Absent for the default and the reserved log if the console does not know the options of the nodes. */
   readonly retention: Retention | undefined;
@@ -172,6 +182,8 @@ export interface CursorRow {
   readonly lagBytes: number;
   /** Absent for the consumer of a stream. */
   readonly oldestWaitMs?: number;
+  /** Data that the consumer had not read was removed. */
+  readonly hasMissed: boolean;
 }
 
 export interface Position {
@@ -301,12 +313,18 @@ export interface StreamDetails extends StreamRow {
   readonly consumers: readonly CursorRow[];
 }
 
-export interface StreamUpdate {
+/** At most `sliceBytesMax` of a stream. */
+export interface StreamRange {
   /** In base64. */
   readonly data: string;
-  /** What precedes `data` in the stream. */
-  readonly after: 'start' | 'previous' | 'omitted';
+  readonly start: StreamPlace;
+  readonly end: StreamPlace;
+  /** No data precedes it. */
+  readonly isFirst: boolean;
 }
+
+/** Either replaces the range that is shown, or extends it. */
+export type StreamUpdate = StreamRange | Pick<StreamRange, 'data' | 'end'>;
 
 export interface GroupRow {
   readonly name: string;

@@ -11,7 +11,7 @@ import type { Streams } from '../../streams/streams.js';
 import type { Sources } from './cluster-overview.js';
 import { ClusterSurvey } from './cluster-overview.js';
 import type { InputOf, Overview, QueryName, ResultOf } from './console-messages.js';
-import { rowsMax } from './console-messages.js';
+import { overdueMs, rowsMax } from './console-messages.js';
 import { consumersIn, logNamesOf } from '../../client/checks/consumer-lags.js';
 import { GroupBrowser } from './group-browser.js';
 import { LogBrowser } from './log-browser.js';
@@ -24,10 +24,15 @@ const refreshMs = 1000;
 const consumersRefreshMs = 5000;
 const consumersTimeoutMs = 3000;
 
+/** Takes the place of a result that is late. The result still follows. */
+export const overdue = Symbol('overdue');
+
+type Results<Result> = AsyncIterable<Result | typeof overdue>;
+
 export interface Query<Result = unknown> {
   /** Throws unless the caller has the permission now. */
   authorize(): Allowed;
-  results(signal: AbortSignal): AsyncIterable<Result>;
+  results(signal: AbortSignal): Results<Result>;
   /** Counts against the `streams` limit in the access file. */
   readonly isReader?: boolean;
   /** Counts against `bytesPerSecond`. */
@@ -46,7 +51,7 @@ type QueryTable<Names extends QueryName> = {
   readonly [Name in Names]: (input: InputOf<Name>, principal: Principal) => Query<ResultOf<Name>>;
 };
 
-const { text, offset } = optionTypes;
+const { text, offset, flag } = optionTypes;
 
 const inputTypes: {
   readonly [Name in QueryName]: [
@@ -62,7 +67,7 @@ const inputTypes: {
   search: [{ log: text, text, from: offset }, ['log', 'text', 'from']],
   streams: [{ prefix: text, after: text }, ['prefix']],
   stream: [{ path: text }, ['path']],
-  streamData: [{ path: text, from: text, at: offset }, ['path', 'from', 'at']],
+  streamData: [{ path: text, from: text, at: offset, isBefore: flag }, ['path', 'from', 'at']],
   streamTail: [{ path: text }, ['path']],
   streamSearch: [{ path: text, text, from: text, at: offset }, ['path', 'text', 'from', 'at']],
   groups: [{}, []],
@@ -135,7 +140,7 @@ function logQueries(
   const onLog = <Result>(
     name: string,
     principal: Principal,
-    read: (browser: LogBrowser, signal: AbortSignal) => AsyncIterable<Result>,
+    read: (browser: LogBrowser, signal: AbortSignal) => Results<Result>,
   ): Query<Result> => ({
     authorize: () => principal.demand('read', 'read', permissionName(name || defaultLog)),
     results: (signal) =>
@@ -173,7 +178,7 @@ function streamQueries(sources: Sources): QueryTable<QueryName & `stream${string
   const onPath = <Result>(
     path: string,
     principal: Principal,
-    read: (browser: StreamBrowser, signal: AbortSignal) => AsyncIterable<Result>,
+    read: (browser: StreamBrowser, signal: AbortSignal) => Results<Result>,
   ): Query<Result> => ({
     authorize: () => principal.demandNamed('read a stream', 'read', path),
     results(signal) {
@@ -189,8 +194,10 @@ function streamQueries(sources: Sources): QueryTable<QueryName & `stream${string
       ),
     stream: ({ path }, principal) =>
       onPath(path, principal, (browser, signal) => polled(() => browser.details(path), signal)),
-    streamData: ({ path, from, at }, principal) => ({
-      ...onPath(path, principal, (browser) => single(() => browser.slice(path, from, at))),
+    streamData: ({ path, isBefore, ...place }, principal) => ({
+      ...onPath(path, principal, (browser) =>
+        single(() => (isBefore ? browser.before(path, place) : browser.after(path, place))),
+      ),
       isMetered: true,
     }),
     streamTail: ({ path }, principal) => ({
@@ -232,21 +239,21 @@ function groupQueries(sources: Sources): QueryTable<'groups' | 'group'> {
 /** Keys, locks and jobs have the permissions of the default log. */
 function recordQueries(browser: RecordBrowser): QueryTable<keyof RecordBrowser> {
   const query =
-    <Input, Result>(repeat: typeof polled, read: (input: Input) => Promise<Result>) =>
+    <Input, Result>(read: (input: Input) => Promise<Result>) =>
     (input: Input, principal: Principal): Query<Result> => ({
       authorize: () => principal.demand('read', 'read', defaultLog),
-      results: (signal) => repeat(() => read(input), signal),
+      results: (signal) => polled(() => read(input), signal),
       isMetered: true,
     });
   return {
-    queues: query(polled, (input) => browser.queues(input)),
-    jobs: query(polled, (input) => browser.jobs(input)),
-    job: query(polled, (input) => browser.job(input)),
-    jobValue: query(single, (input) => browser.jobValue(input)),
-    keys: query(polled, (input) => browser.keys(input)),
-    key: query(polled, (input) => browser.key(input)),
-    keyValue: query(single, (input) => browser.keyValue(input)),
-    locks: query(polled, (input) => browser.locks(input)),
+    queues: query((input) => browser.queues(input)),
+    jobs: query((input) => browser.jobs(input)),
+    job: query((input) => browser.job(input)),
+    jobValue: query((input) => browser.jobValue(input)),
+    keys: query((input) => browser.keys(input)),
+    key: query((input) => browser.key(input)),
+    keyValue: query((input) => browser.keyValue(input)),
+    locks: query((input) => browser.locks(input)),
   };
 }
 
@@ -264,9 +271,21 @@ async function* polled<Result>(
   read: () => Promise<Result>,
   signal: AbortSignal,
   intervalMs: number = refreshMs,
-): AsyncGenerator<Result> {
+): Results<Result> {
   for (;;) {
-    yield await read();
+    const reading = read();
+    if (await isLate(reading)) yield overdue;
+    yield await reading;
     await sleep(intervalMs, undefined, { signal });
+  }
+}
+
+async function isLate(reading: Promise<unknown>): Promise<boolean> {
+  const timer = new AbortController();
+  try {
+    const late = sleep(overdueMs, true, { signal: timer.signal, ref: false });
+    return await Promise.race([reading.then(() => false), late]);
+  } finally {
+    timer.abort();
   }
 }

@@ -10,6 +10,7 @@ import type { Access, Principal } from '../../server/index.js';
 import type { Failure, ToPage, ToServer, Welcome } from './console-messages.js';
 import { heartbeatMs } from './console-messages.js';
 import type { OpenQuery, Query } from './console-queries.js';
+import { overdue } from './console-queries.js';
 
 /** Authenticated pages. The rest of the port's connections remain for probes. */
 export const sessionsMax = 32;
@@ -19,6 +20,12 @@ const silenceMsMax = 30_000;
 
 /** A page that requests each result after reading the previous one stays far below this. */
 const unsentBytesMax = 4 * 2 ** 20;
+
+const missingCodes: ReadonlySet<string> = new Set([
+  'UNKNOWN_LOG',
+  'STREAM_NOT_FOUND',
+  'OFFSET_BEYOND_END',
+]);
 
 export interface SessionParts {
   readonly access: Access;
@@ -103,6 +110,11 @@ export class ConsoleSession {
     const release = query.isReader ? opened.usage.openStream(opened.rules) : undefined;
     if (release !== undefined) signal.addEventListener('abort', release);
     for await (const result of query.results(signal)) {
+      if (result === overdue) {
+        signal.throwIfAborted();
+        this.#send({ type: 'overdue', id });
+        continue;
+      }
       const { waitMs } = query.authorize().usage;
       if (query.isMetered && waitMs > 0) await sleep(waitMs, undefined, { signal });
       signal.throwIfAborted();
@@ -198,5 +210,6 @@ function exhausted(what: string, limit: number): LogLogError {
 
 function failureOf(error: unknown): Failure {
   const { code, message, retry } = asLogLogError(error);
-  return { code, message, isTemporary: retry !== 'no' && code !== 'OFFSET_BEYOND_END' };
+  const isMissing = missingCodes.has(code);
+  return { code, message, isMissing, isTemporary: retry !== 'no' && !isMissing };
 }

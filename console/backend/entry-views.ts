@@ -1,11 +1,13 @@
 /** An entry as the page shows it. Only the records in a log of state machines are decoded. */
 import { kindOf } from '../../common/data-kind.js';
+import { readablePath } from '../../common/readable-path.js';
 import type { Entry } from '../../proto/entries.js';
 import { machineNameIn } from '../../proto/machine-entries.js';
 import type { DecodedOperation } from '../../streams/entry-decoder.js';
 import { decodeEntry, summaryOf } from '../../streams/entry-decoder.js';
 import type { EntryDetails, EntryMatch, EntryRow, RecordView } from './console-messages.js';
 import { recordsMachine, rowsMax, sliceBytesMax } from './console-messages.js';
+import { previewOf, sliceOf } from './data-slices.js';
 import type { TextFinder } from './text-finder.js';
 
 const previewBytesMax = 192;
@@ -21,7 +23,8 @@ function isConcealed({ data, decodes }: ShownEntry): boolean {
 }
 
 function operationsOf({ data, decodes }: ShownEntry): DecodedOperation[] | undefined {
-  return decodes ? decodeEntry(data) : undefined;
+  const operations = decodes ? decodeEntry(data) : undefined;
+  return operations?.map((each) => ({ ...each, path: each.path && readablePath(each.path) }));
 }
 
 export function rowOf(entry: ShownEntry): EntryRow {
@@ -32,7 +35,7 @@ export function rowOf(entry: ShownEntry): EntryRow {
     timeMs: time.getTime(),
     bytes: data.length,
     kind: kindOf(data),
-    preview: data.toString('base64', 0, shownBytes),
+    preview: previewOf(data, shownBytes),
     record: recordView(entry, 1, shownBytes),
     ...(shownBytes === 0 && { isConcealed: true }),
   };
@@ -41,9 +44,7 @@ export function rowOf(entry: ShownEntry): EntryRow {
 export function detailsOf(entry: ShownEntry, at: number): EntryDetails {
   const { time, data } = entry;
   return {
-    at,
-    bytes: data.length,
-    data: data.toString('base64', at, at + sliceBytesMax),
+    ...sliceOf(data, at),
     timeMs: time.getTime(),
     kind: kindOf(data),
     record: recordView(entry, rowsMax, sliceBytesMax),
@@ -59,7 +60,7 @@ function recordView(entry: ShownEntry, countMax: number, bytesMax: number): Reco
     summary: summaryOf(operation),
     kind: kindOf(operation.data),
     bytes: operation.data.length,
-    data: operation.data.toString('base64', 0, Math.floor(bytesMax / shown.length)),
+    data: previewOf(operation.data, Math.floor(bytesMax / shown.length)),
   }));
   return { operations, count: all.length };
 }

@@ -10,6 +10,7 @@ import type { Backlog } from '../../streams/workers/backlogs.js';
 import type { GroupFailure } from '../../streams/workers/groups.js';
 import type { FailureRow, GroupDetails, GroupList, GroupRow } from './console-messages.js';
 import { letterPreviewBytesMax, rowsMax } from './console-messages.js';
+import { previewOf } from './data-slices.js';
 
 export class GroupBrowser {
   readonly #groups: Streams['groups'][typeof internal];
@@ -63,7 +64,7 @@ function failureRowOf({ path, offset, attempts, error, failedAt, data }: GroupFa
   const letter = data && {
     bytes: data.length,
     kind: kindOf(data),
-    preview: data.toString('base64', 0, letterPreviewBytesMax),
+    preview: previewOf(data, letterPreviewBytesMax),
   };
   return { path, offset, attempts, error, failedMs: failedAt.getTime(), letter };
 }

@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { LogContent } from '../../client/checks/log-content.js';
 import type { Client } from '../../client/client.js';
+import { internal } from '../../client/internal.js';
 import { verifyPage } from '../../client/read/pages.js';
 import type { ReadOptions } from '../../client/read/read-options.js';
 import { Semaphore } from '../../common/semaphore.js';
@@ -60,8 +61,15 @@ export class LogBrowser {
     this.#call = { signal, timeoutMs };
   }
 
-  cursors(): Promise<readonly CursorRow[]> {
-    return this.#client.cursors(this.#call);
+  async cursors(): Promise<readonly CursorRow[]> {
+    const [cursors, consumers] = await Promise.all([
+      this.#client.cursors(this.#call),
+      this.#client[internal].consumers(this.#call),
+    ]);
+    const missed = new Set(
+      consumers.flatMap((each) => (each.firstOffset === undefined ? [] : each.name)),
+    );
+    return cursors.map((cursor) => ({ ...cursor, hasMissed: missed.has(cursor.name) }));
   }
 
   async entry(offset: number, at: number): Promise<EntryDetails> {
@@ -127,17 +135,34 @@ export class LogBrowser {
   }
 
   async *ranges({ from, before, timeMs }: Position): AsyncGenerator<EntryRange> {
-    if (from !== undefined) yield await this.#after(from);
-    else if (before !== undefined) yield await this.#before(before, 0);
-    else if (timeMs !== undefined) yield await this.#after(await this.#offsetAt(timeMs));
+    if (from !== undefined) yield* this.#stay(() => this.#after(from));
+    else if (before !== undefined) yield* this.#stay(() => this.#before(before, 0));
+    else if (timeMs !== undefined)
+      yield* this.#stay(async () => this.#after(await this.#offsetAt(timeMs)));
     else yield* this.#follow();
+  }
+
+  /** Reports a range at the end of the log again when entries follow it. An empty one is read again, because it may now have them. */
+  async *#stay(read: () => Promise<EntryRange>): AsyncGenerator<EntryRange> {
+    for (;;) {
+      const range = await read();
+      if (range.to < (await this.#end()).dataEnd) return yield { ...range, isLast: false };
+      yield { ...range, isLast: true };
+      do await sleep(tailIntervalMs, undefined, this.#call);
+      while ((await this.#end()).dataEnd <= range.to);
+      if (range.entries.length > 0) return yield { ...range, isLast: false };
+    }
+  }
+
+  #end(): ReturnType<Client['end']> {
+    return this.#client.end({ ...this.#call, linearizable: false });
   }
 
   /** Returns 0 if no entry is older than the time, so that the page offers no earlier one. */
   async #offsetAt(timeMs: number): Promise<number> {
     const first = await this.#firstEntry({});
     if (first === undefined || first.time.getTime() >= timeMs) return 0;
-    const { dataEnd } = await this.#client.end({ ...this.#call, linearizable: false });
+    const { dataEnd } = await this.#end();
     return (await this.#firstEntry({ since: timeMs }))?.offset ?? dataEnd;
   }
 
@@ -151,7 +176,7 @@ export class LogBrowser {
   async *#follow(): AsyncGenerator<EntryRange> {
     let shown: { readonly to: number; readonly lineage: number | undefined } | undefined;
     for (;;) {
-      const { dataEnd, lineage } = await this.#client.end({ ...this.#call, linearizable: false });
+      const { dataEnd, lineage } = await this.#end();
       if (lineage !== shown?.lineage) shown = undefined;
       let pauseMs = tailIntervalMs;
       if (shown === undefined || dataEnd > shown.to) {

@@ -13,7 +13,8 @@ import type {
   ResultOf,
   StoredValue,
 } from './console-messages.js';
-import { rowsMax, sliceBytesMax } from './console-messages.js';
+import { rowsMax } from './console-messages.js';
+import { sliceOf } from './data-slices.js';
 
 /** Reads of the store for one page. Large values, expired keys and the locks of other prefixes make a read return few items. */
 const readsMax = 5;
@@ -73,7 +74,9 @@ export class RecordBrowser {
       dataBytes: Buffer.byteLength(job.data),
       returnValueBytes: returnValue === undefined ? undefined : Buffer.byteLength(returnValue),
       logs: job.logs.map((row) =>
-        row.length > logRowLengthMax ? `${row.slice(0, logRowLengthMax)}…` : row,
+        row.length > logRowLengthMax
+          ? `${row.slice(0, logRowLengthMax).replace(/[\ud800-\udbff]$/, '')}…`
+          : row,
       ),
     };
   }
@@ -139,7 +142,8 @@ function keyView({ key, json, bytes, version, ttlMs }: KeyRow): KeyView {
 function valueOf({ json, base64 = '' }: Pick<KeyRow, 'json' | 'base64'>, at: number): StoredValue {
   const data = json === undefined ? Buffer.from(base64, 'base64') : Buffer.from(json);
   const kind = json === undefined ? kindOf(data) : 'json';
-  return { at, kind, bytes: data.length, data: data.toString('base64', at, at + sliceBytesMax) };
+  // The value may have become shorter since the page chose the position.
+  return { kind, ...sliceOf(data, at < data.length ? at : 0) };
 }
 
 function oneOf<Choice extends string>(

@@ -1,12 +1,14 @@
 /**
- * Finds text in bytes, ignoring case, either as it is or with JSON escapes. Positions are byte offsets, also in data that
- * is not valid UTF-8.
+ * Finds text in bytes, ignoring case: as it is, with JSON escapes, or as the page displays the bytes. Positions are byte
+ * offsets, also in data that is not valid UTF-8.
  */
 import { printable } from '../../common/printable.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { Excerpt } from './console-messages.js';
 import { searchTextLengthMax } from './console-messages.js';
+import { isContinuation } from './data-slices.js';
 import { escapeBytesMax, mayHaveEscapes, Unescaped, writeUtf8 } from './json-escapes.js';
+import { Compacted } from './white-space.js';
 
 const bytesBeforeMax = 40;
 const bytesAfterMax = 160;
@@ -36,6 +38,8 @@ export class TextFinder {
   /** The length of a match in which every character is escaped. */
   readonly bytesMax: number;
   readonly #wanted: Buffer;
+  /** Set if the text may have been copied from a display that differs from the stored bytes. */
+  readonly #compacted: Buffer | undefined;
 
   constructor(text: string) {
     if (text.length === 0 || text.length > searchTextLengthMax) {
@@ -43,6 +47,9 @@ export class TextFinder {
       throw new LogLogError('INVALID_ARGUMENT', message);
     }
     this.#wanted = folded(Buffer.from(text));
+    const stored = asStored(text);
+    const mayDiffer = stored !== text || /\s/.test(text);
+    this.#compacted = mayDiffer ? folded(new Compacted(Buffer.from(stored)).data) : undefined;
     this.bytesMax = escapeBytesMax * text.length;
   }
 
@@ -50,27 +57,44 @@ export class TextFinder {
   *matchesIn(data: Buffer, from = 0): Generator<Found, void> {
     const rest = data.subarray(from);
     let previous: Found | undefined;
-    for (const [start, end] of merged(this.#rangesIn(rest), this.#escapedRangesIn(rest))) {
+    const literal = merged(rangesOf(this.#wanted, rest), this.#escapedRangesIn(rest));
+    for (const [start, end] of merged(literal, this.#compactedRangesIn(rest))) {
       if (previous && (from + start < previous.matchEnd || from + end <= previous.end)) continue;
       previous = foundAt(data, from + start, from + end);
       yield previous;
     }
   }
 
-  *#rangesIn(data: Buffer): Generator<Range, void> {
-    const lower = folded(data);
-    for (let at = lower.indexOf(this.#wanted); at >= 0;) {
-      const end = at + this.#wanted.length;
-      yield [at, end];
-      at = lower.indexOf(this.#wanted, end);
-    }
-  }
-
   *#escapedRangesIn(data: Buffer): Generator<Range, void> {
     if (!mayHaveEscapes(data)) return;
     const unescaped = new Unescaped(data);
-    for (const [start, end] of this.#rangesIn(unescaped.data))
+    for (const [start, end] of rangesOf(this.#wanted, unescaped.data))
       yield [unescaped.sourceIndexOf(start), unescaped.sourceIndexOf(end)];
+  }
+
+  *#compactedRangesIn(data: Buffer): Generator<Range, void> {
+    if (this.#compacted === undefined) return;
+    const compacted = new Compacted(data);
+    for (const [start, end] of rangesOf(this.#compacted, compacted.data))
+      yield [compacted.sourceIndexOf(start), compacted.sourceIndexOf(end - 1) + 1];
+  }
+}
+
+/** Undoes what the page adds to data: the indentation around a piece of JSON, and the escapes of invisible characters. */
+function asStored(text: string): string {
+  const trimmed = /["{}[\]]/.test(text) ? text.trim() : text;
+  return trimmed.replace(/\\u([\da-f]{4})/g, (escape, digits: string) => {
+    const character = String.fromCharCode(Number.parseInt(digits, 16));
+    return /[\p{Cc}\p{Cf}]/u.test(character) ? character : escape;
+  });
+}
+
+function* rangesOf(wanted: Buffer, data: Buffer): Generator<Range, void> {
+  const lower = folded(data);
+  for (let at = lower.indexOf(wanted); at >= 0;) {
+    const end = at + wanted.length;
+    yield [at, end];
+    at = lower.indexOf(wanted, end);
   }
 }
 
@@ -98,10 +122,6 @@ function folded(data: Buffer): Buffer {
     }
   }
   return copy;
-}
-
-function isContinuation(byte = 0): boolean {
-  return (byte & 0xc0) === 0x80;
 }
 
 /** The excerpt stays within the line of the match, and has whole characters. */

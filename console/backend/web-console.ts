@@ -39,7 +39,7 @@ const securityHeaders = {
 const compressed = new Map([...assets].map(([name, { text }]) => [name, gzipSync(text)]));
 
 export interface ConsoleOptions extends Sources, TrustedNames {
-  readonly clusterName: string;
+  readonly clusterName: string | undefined;
   /** See `Welcome.target`. */
   readonly target: string;
   readonly access: Access;

@@ -85,9 +85,9 @@ function Shell({ state, welcome }: { state: LinkState; welcome: Welcome }): VNod
   const view = seesCluster || address.view === 'stream' ? address.view : 'streams';
   const history = useResults('overview', seesCluster ? {} : undefined, withOverview);
   const isConnected = state.phase === 'connected';
-  const findings = history.value?.overview.findings;
+  const findings = history.failure ? undefined : history.value?.overview.findings;
   useEffect(() => {
-    document.title = `${welcome.clusterName} · LogLog`;
+    document.title = welcome.clusterName ? `${welcome.clusterName} · LogLog` : 'LogLog';
   }, [welcome]);
   return (
     <>
@@ -128,7 +128,13 @@ function Shell({ state, welcome }: { state: LinkState; welcome: Welcome }): VNod
           <span>{state.reason ?? 'The data below is out of date. Reconnecting…'}</span>
         </div>
       )}
-      <main class={isConnected ? '' : 'stale'}>
+      {isConnected && link.isOutdated && (
+        <div class="notice critical banner" role="alert">
+          <strong>The cluster does not answer</strong>
+          <span>This page shows the last known state. Retrying…</span>
+        </div>
+      )}
+      <main class={isConnected && !link.isOutdated ? '' : 'stale'}>
         <View view={view} parameters={address.parameters} history={history} welcome={welcome} />
       </main>
     </>
@@ -171,7 +177,11 @@ function View(props: Address & { history: Loading<RateHistory>; welcome: Welcome
     case 'cluster':
       return history.value ? <ClusterPage history={history.value} /> : <Pending of={history} />;
     case 'logs':
-      return logs ? <LogsPage logs={logs} /> : <Pending of={history} />;
+      return history.value ? (
+        <LogsPage overview={history.value.overview} />
+      ) : (
+        <Pending of={history} />
+      );
     case 'log':
       return <EntriesPage key={name} parameters={parameters} logs={logs ?? []} />;
     case 'streams':

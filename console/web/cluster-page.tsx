@@ -41,6 +41,7 @@ const roleTones: Readonly<Record<NodeRow['role'], Tone>> = {
 
 export function ClusterPage({ history: { overview, samples } }: { history: RateHistory }): VNode {
   const { nodes, logs, term, findings } = overview;
+  const isUnknown = logs.every(({ bytes }) => bytes === undefined);
   return (
     <>
       <h1>Cluster</h1>
@@ -55,8 +56,11 @@ export function ClusterPage({ history: { overview, samples } }: { history: RateH
         <Fact name="Leader">
           {nodes.find(({ role }) => role === 'leader')?.id ?? 'None'} <small>term {term}</small>
         </Fact>
-        <Fact name="Logs">{logs.length}</Fact>
-        <Fact name="Data">{formatSize(logs.reduce((sum, { bytes }) => sum + bytes, 0))}</Fact>
+        <Fact name="Logs">{isUnknown ? 'Unknown' : logs.length}</Fact>
+        <Fact name="Data">
+          {isUnknown ? 'Unknown' : formatSize(logs.reduce((sum, { bytes = 0 }) => sum + bytes, 0))}{' '}
+          {logs.some(({ asOfMs }) => asOfMs !== undefined) && <small>last known</small>}
+        </Fact>
         <Fact name="Archive lag">{archiveText(logs)}</Fact>
       </dl>
       <div class="columns">
@@ -127,7 +131,9 @@ function NodeLine({ node, overview }: { node: NodeRow; overview: Overview }): VN
   const lags = replicas.flatMap(({ lagBytes }) => lagBytes ?? []);
   return (
     <tr>
-      <th scope="row">{id}</th>
+      <th scope="row" class="name short">
+        {id}
+      </th>
       <td>
         <Badge tone={roleTones[role]}>{role}</Badge>
       </td>

@@ -1,5 +1,6 @@
 /** User data as text, JSON or hex. */
 import type { DataKind } from '../../common/data-kind.js';
+import { readablePath } from '../../common/readable-path.js';
 
 export type Format = 'text' | 'json' | 'hex';
 
@@ -33,6 +34,12 @@ export function visible(text: string): string {
 /** A name stays on one line. */
 export function visibleName(name: string): string {
   return visible(name).replace(/[\r\n\t]/g, (character) => JSON.stringify(character).slice(1, -1));
+}
+
+/** Also decodes single spaces within a segment, and the other ASCII characters that a path cannot store. */
+export function streamName(path: string): string {
+  const stored = /(?<=[^/])(?<!%20)%20(?!%20|\/|$)|%(22|23|3C|3E|3F|60|7B|7D)/gi;
+  return visibleName(readablePath(path).replace(stored, decodeURIComponent));
 }
 
 export function asText(data: Uint8Array): string {

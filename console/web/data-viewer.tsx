@@ -2,12 +2,11 @@
 import type { VNode } from 'preact';
 import { useMemo } from 'preact/hooks';
 import type { DataKind } from '../../common/data-kind.js';
-import { kindOf } from '../../common/data-kind.js';
 import { formatSize } from '../../common/wording.js';
 import type { Slice } from '../backend/console-messages.js';
 import { sliceBytesMax } from '../backend/console-messages.js';
 import type { Choice, Format } from './data-formats.js';
-import { asJson, asText, formatFor, fromBase64, hexDump } from './data-formats.js';
+import { asJson, asText, fromBase64, hexDump } from './data-formats.js';
 import { linkWith } from './page-address.js';
 import { Action, Scroller } from './widgets.js';
 
@@ -66,15 +65,6 @@ export function Data({
       </>
     );
   }, [data, at, format]);
-}
-
-/** A stream's data is detected by its content, because the default content type says nothing. */
-export function StreamSlice({ slice, choice }: { slice: Slice; choice: Choice }): VNode {
-  const kind = useMemo(() => {
-    const data = fromBase64(slice.data);
-    return kindOf(data, data.length < slice.bytes);
-  }, [slice]);
-  return <SliceViewer slice={slice} format={formatFor(choice, kind)} />;
 }
 
 export function SliceViewer({ slice, format }: { slice: Slice; format: Format }): VNode {

@@ -4,18 +4,19 @@ import { formatSize, shardText } from '../../common/wording.js';
 import type { EntryRange, EntryRow, LogRow } from '../backend/console-messages.js';
 import { reservedLog, rowsMax } from '../backend/console-messages.js';
 import type { Choice, Format } from './data-formats.js';
-import { asHex, asText, formatFor, fromBase64, visible } from './data-formats.js';
+import { asHex, asText, formatFor, fromBase64, streamName, visible } from './data-formats.js';
 import { FormatChoice, formatOf } from './data-viewer.js';
-import { timestamp } from './display-units.js';
+import { absent, timestamp } from './display-units.js';
 import { EntryPane } from './entry-pane.js';
 import { EntrySearch, linkToEntrySearch } from './entry-search.js';
-import { archiveText, LogState, logTitle, Placement } from './logs-page.js';
+import { archiveText, LogSize, LogState, logTitle, Placement } from './logs-page.js';
 import type { Address, Parameters } from './page-address.js';
 import { linkTo, linkWith, numberOf } from './page-address.js';
 import { LogCursors, Reclaiming, retentionSummary } from './reclaiming.js';
 import { Repeatable, SearchInput } from './search-results.js';
 import { useQuery, useResults } from './server-link.js';
 import { commandLine } from './target-commands.js';
+import { isoTimeOf } from './time-input.js';
 import { Action, Badge, Empty, Fact, Pending, Scroller } from './widgets.js';
 
 /** Keeps the latest entries. They are always consecutive. */
@@ -65,22 +66,32 @@ function Entries({
   parameters,
   takesEntries,
 }: Pick<Address, 'parameters'> & { takesEntries: boolean }): VNode {
-  const { name = '', from, before, time, entry } = parameters;
+  const { name = '', before, time, entry } = parameters;
+  // A link that names only an entry opens the list there.
+  const from = parameters['from'] ?? ((before ?? time) === undefined ? entry : undefined);
   const format = formatOf(parameters['format']);
   const isLive = (from ?? before ?? time) === undefined;
-  const timeMs = time === undefined ? undefined : Date.parse(time);
+  const timeMs = time === undefined ? undefined : Date.parse(isoTimeOf(time) ?? '');
+  const isValid = !Number.isNaN(timeMs);
   const input = { log: name, from: numberOf(from), before: numberOf(before), timeMs };
-  const loading = useResults('entries', input, withRange);
-  const range = loading.value;
+  const loading = useResults('entries', isValid ? input : undefined, withRange);
+  const range = isValid ? loading.value : undefined;
   const searchFrom = (from ?? time) === undefined ? undefined : range?.from;
   return (
     <section class="card fill">
       <Toolbar range={range} isLive={isLive} format={format} searchFrom={searchFrom} />
       <div class="panes">
-        <Scroller follows={isLive} page={range?.to} toEnd={before !== undefined}>
-          {range === undefined && <Pending of={loading} />}
+        <Scroller follows={isLive} page={range?.to} toEnd={before !== undefined} selected={entry}>
+          {!isValid && <Empty title="Invalid time">{timeAdvice()}</Empty>}
+          {isValid && range === undefined && <Pending of={loading} />}
           {range && (
-            <EntryTable range={range} isLive={isLive} format={format} selected={numberOf(entry)} />
+            <EntryTable
+              range={range}
+              isLive={isLive}
+              format={format}
+              selected={numberOf(entry)}
+              from={from}
+            />
           )}
           {range?.entries.length === 0 && (
             <Empty title={isLive ? 'Waiting for entries' : 'No entries in this range'}>
@@ -104,11 +115,15 @@ function LogFacts({ log }: { log: LogRow }): VNode {
       </Fact>
       {log.prefix !== undefined && (
         <Fact name="Streams">
-          <a href={linkTo('streams', { prefix: log.prefix })}>{shardText(log.prefix)}</a>
+          <a href={linkTo('streams', { prefix: streamName(log.prefix) })}>
+            {shardText(streamName(log.prefix))}
+          </a>
         </Fact>
       )}
-      <Fact name="Size">{formatSize(log.bytes)}</Fact>
-      <Fact name="Commit offset">{log.commitOffset}</Fact>
+      <Fact name="Size">
+        <LogSize log={log} />
+      </Fact>
+      <Fact name="Commit offset">{log.commitOffset ?? absent}</Fact>
       <Fact name="Retention">{retentionSummary(log)}</Fact>
       <Fact name="Archive lag">{archiveText([log])}</Fact>
     </dl>
@@ -161,23 +176,25 @@ function Toolbar(
   );
 }
 
+function timeAdvice(): string {
+  return `Enter an offset, or a valid UTC time such as ${timestamp(Date.now()).slice(0, 16)}.`;
+}
+
 function seek(input: HTMLInputElement): void {
   const text = input.value.trim();
   if (/^\d+$/.test(text)) return location.assign(linkToPosition({ from: text }));
-  const [, date, clock = '00:00', zone = 'Z'] =
-    /^(\d{4}-\d\d-\d\d)(?:[ T]([\d:.]+)(Z|[+-][\d:]+)?)?$/.exec(text) ?? [];
-  const time = `${date}T${clock}${zone}`;
-  if (date !== undefined && Date.parse(time) >= 0) return location.assign(linkToPosition({ time }));
-  input.setCustomValidity(
-    `Enter an offset, or a UTC time such as ${timestamp(Date.now()).slice(0, 16)}.`,
-  );
+  const time = isoTimeOf(text);
+  if (time !== undefined) return location.assign(linkToPosition({ time }));
+  input.setCustomValidity(timeAdvice());
   input.reportValidity();
 }
 
-function EntryTable(props: RangeProps<EntryRange> & { selected: number | undefined }): VNode {
-  const { range, isLive, format, selected } = props;
+function EntryTable(
+  props: RangeProps<EntryRange> & { selected: number | undefined; from: string | undefined },
+): VNode {
+  const { range, isLive, format, selected, from } = props;
   // Selecting an entry pauses the tail.
-  const base = linkWith({ entry: '', at: '', ...(isLive && { before: range.to }) });
+  const base = linkWith({ from, entry: '', at: '', ...(isLive && { before: range.to }) });
   return (
     <table class="entries" aria-label="Entries">
       <thead>
@@ -185,7 +202,7 @@ function EntryTable(props: RangeProps<EntryRange> & { selected: number | undefin
           <th class="number">Offset</th>
           <th class="time">Time (UTC)</th>
           <th class="number">Size</th>
-          <th>Data</th>
+          <th class="data">Data</th>
         </tr>
       </thead>
       <tbody class="mono">

@@ -21,6 +21,8 @@ export function EntrySearch({ parameters }: Pick<Address, 'parameters'>): VNode 
   const [isStopped, setStopped] = useState(false);
   const input = isStopped ? undefined : { log: name, text: find, from };
   const loading = useResults<'search', ResultOf<'search'>>('search', input, withProgress);
+  const origin = from > 0 && `from offset ${from}`;
+  const selected = loading.value?.matches.find(({ offset }) => String(offset) === entry);
   return (
     <section class="card fill">
       <div class="toolbar">
@@ -33,22 +35,27 @@ export function EntrySearch({ parameters }: Pick<Address, 'parameters'>): VNode 
           isStopped={isStopped}
           onStop={() => setStopped(true)}
           linkFrom={(next) => linkToEntrySearch(find, next)}
-          origin={from > 0 && `from offset ${from}`}
+          origin={origin}
         />
         <FormatChoice format={formatOf(parameters['format'])} />
       </div>
       <div class="panes">
-        <Matches loading={loading}>
+        <Matches
+          loading={loading}
+          origin={origin}
+          restart={linkToEntrySearch(find)}
+          selected={selected}
+        >
           <thead>
             <tr>
               <th class="number">Offset</th>
               <th class="time">Time (UTC)</th>
-              <th>Match</th>
+              <th class="data">Match</th>
             </tr>
           </thead>
           <tbody class="mono">
             {loading.value?.matches.map(({ offset, timeMs, at, excerpt }) => (
-              <tr key={offset} aria-current={String(offset) === entry}>
+              <tr key={offset} aria-current={offset === selected?.offset}>
                 <td class="number">
                   <a class="row-link" href={linkWith({ entry: offset, at: at || '' })}>
                     {offset}

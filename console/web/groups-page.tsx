@@ -4,8 +4,7 @@ import type { GroupLag } from '../../common/group-lag.js';
 import type { GroupState } from '../../common/wording.js';
 import { formatSize, groupStateOf, groupSubject } from '../../common/wording.js';
 import type { FailureRow, GroupDetails, GroupRow } from '../backend/console-messages.js';
-import { letterPreviewBytesMax } from '../backend/console-messages.js';
-import { asHex, asText, fromBase64, visible } from './data-formats.js';
+import { asHex, asText, fromBase64, streamName, visible } from './data-formats.js';
 import { absent, duration, timeToSeconds } from './display-units.js';
 import { linkTo } from './page-address.js';
 import { useQuery } from './server-link.js';
@@ -84,12 +83,12 @@ function GroupTable({ groups }: { groups: readonly GroupRow[] }): VNode {
       <tbody>
         {groups.map((group) => (
           <tr key={group.name}>
-            <th scope="row">
+            <th scope="row" class="name">
               <a class="row-link" href={linkTo('group', { name: group.name })}>
                 {group.name}
               </a>
             </th>
-            <td>{groupSubject(group.prefix, group.isSchedule)}</td>
+            <td class="name short">{groupSubject(streamName(group.prefix), group.isSchedule)}</td>
             <td>
               <State group={group} />
             </td>
@@ -119,7 +118,8 @@ export function GroupInspector({ name }: { name: string }): VNode {
 }
 
 function Details({ group }: { group: GroupDetails }): VNode {
-  const { name, prefix, lag, failures } = group;
+  const { name, lag, failures } = group;
+  const prefix = streamName(group.prefix);
   if (lag === undefined)
     return <Empty title="Unavailable, retrying…">{visible(group.problem ?? '')}</Empty>;
   return (
@@ -171,7 +171,7 @@ function FailureTable({ failures }: { failures: readonly FailureRow[] }): VNode 
             <th scope="row" class="name">
               {/* The stream of a dead letter may have been trimmed. */}
               <a href={linkTo('stream', { path, from: letter ? undefined : offset })}>
-                {visible(path)}
+                {streamName(path)}
               </a>
               <div class="mono muted">{offset}</div>
             </th>
@@ -196,6 +196,7 @@ function FailureTable({ failures }: { failures: readonly FailureRow[] }): VNode 
 }
 
 function letterText({ preview, kind, bytes }: NonNullable<FailureRow['letter']>): string {
-  const text = (kind === 'binary' ? asHex : asText)(fromBase64(preview));
-  return bytes > letterPreviewBytesMax ? `${text}… (${formatSize(bytes)})` : text;
+  const data = fromBase64(preview);
+  const text = (kind === 'binary' ? asHex : asText)(data);
+  return bytes > data.length ? `${text}… (${formatSize(bytes)})` : text;
 }

@@ -89,6 +89,11 @@ function Details({ queue, job }: { queue: string; job: JobView }): VNode {
   );
 }
 
+/** As in BullMQ, a manual retry continues the count. */
+function attemptsText({ attemptsMade: made, attemptsMax: limit }: JobView): string {
+  return made <= limit ? `${made} of ${limit}` : `${made} (retried after the limit of ${limit})`;
+}
+
 function JobFacts({ job }: { job: JobView }): VNode {
   const { parent, processedBy, children } = job;
   const times = {
@@ -100,9 +105,7 @@ function JobFacts({ job }: { job: JobView }): VNode {
   return (
     <dl class="card facts">
       <Fact name="Name">{visibleName(job.name)}</Fact>
-      <Fact name="Attempts">
-        {job.attemptsMade} of {job.attemptsMax}
-      </Fact>
+      <Fact name="Attempts">{attemptsText(job)}</Fact>
       {Object.entries(times).map(
         ([title, timeMs]) =>
           timeMs !== undefined && (

@@ -52,7 +52,7 @@ function KeyTable({ keys }: { keys: readonly KeyView[] }): VNode {
       <tbody>
         {keys.map((row) => (
           <tr key={row.key}>
-            <th scope="row" class="name stored">
+            <th scope="row" class="name">
               <a class="row-link" href={linkTo('key', { name: row.key })}>
                 {visibleName(row.key)}
               </a>
@@ -88,7 +88,6 @@ export function KeyInspector({ name: key }: { name: string }): VNode {
           <Concealed
             title="Value"
             bytes={row.bytes}
-            version={row.version}
             source={{ query: 'keyValue', input: { key } }}
           />
           <Repair purpose="To delete this key" command={commandLine('keys delete', [key])} />

@@ -1,6 +1,6 @@
 /** Searching a list by prefix, and paging through it. */
 import type { ComponentChildren, VNode } from 'preact';
-import { useLayoutEffect, useState } from 'preact/hooks';
+import { useLayoutEffect, useRef } from 'preact/hooks';
 import type { ListPage } from '../backend/console-messages.js';
 import type { Address } from './page-address.js';
 import { linkTo, linkWith } from './page-address.js';
@@ -9,22 +9,37 @@ import { Action, Empty, Pending } from './widgets.js';
 
 const typingPauseMs = 200;
 
+/** The address follows the field after a pause. The field follows only an address that it has not set, because typing continues. */
 export function PrefixInput({ view, prefix }: { view: string; prefix: string }): VNode {
-  const [text, setText] = useState(prefix);
-  useLayoutEffect(() => setText(prefix), [prefix]);
+  const field = useRef<HTMLInputElement>(null);
+  const timer = useRef<number | undefined>(undefined);
+  const ownHash = useRef<string | undefined>(undefined);
+  const cancel = (): void => clearTimeout(timer.current);
+  useLayoutEffect(() => cancel, []);
   useLayoutEffect(() => {
-    if (text === prefix) return undefined;
-    const timer = setTimeout(() => location.replace(linkTo(view, { prefix: text })), typingPauseMs);
-    return () => clearTimeout(timer);
-  }, [text]);
+    if (field.current === null || location.hash === ownHash.current) return;
+    cancel();
+    ownHash.current = undefined;
+    field.current.value = prefix;
+  }, [prefix, location.hash]);
+  const search = (text: string): void => {
+    const { hash } = location;
+    cancel();
+    timer.current = setTimeout(() => {
+      // The user has followed a link meanwhile.
+      if (location.hash !== hash) return;
+      location.replace(linkTo(view, { prefix: text }));
+      ownHash.current = location.hash;
+    }, typingPauseMs);
+  };
   return (
     <input
       aria-label="Search by prefix"
       aria-keyshortcuts="/"
       placeholder="Search by prefix"
       maxLength={1024}
-      value={text}
-      onInput={({ currentTarget }) => setText(currentTarget.value)}
+      ref={field}
+      onInput={({ currentTarget }) => search(currentTarget.value)}
     />
   );
 }

@@ -51,7 +51,7 @@ function LockTable({ locks }: { locks: readonly LockView[] }): VNode {
       {locks.map(({ name, holder, waiters, waiterCount }) => (
         <tbody key={name}>
           <tr>
-            <th scope="rowgroup" class="name stored">
+            <th scope="rowgroup" class="name">
               {visibleName(name)}
             </th>
             <td>

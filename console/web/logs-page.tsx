@@ -3,10 +3,10 @@ import type { VNode } from 'preact';
 import type { ConsumerRow } from '../../client/checks/consumer-rows.js';
 import { logFlags } from '../../client/consume/cursor-commands.js';
 import { formatSize, shardText } from '../../common/wording.js';
-import type { LogRow } from '../backend/console-messages.js';
+import type { LogRow, Overview } from '../backend/console-messages.js';
 import { reservedLog } from '../backend/console-messages.js';
-import { visibleName } from './data-formats.js';
-import { absent, duration } from './display-units.js';
+import { streamName, visibleName } from './data-formats.js';
+import { absent, duration, timeToSeconds } from './display-units.js';
 import { linkTo } from './page-address.js';
 import { retentionSummary } from './reclaiming.js';
 import { useQuery } from './server-link.js';
@@ -39,6 +39,16 @@ const stateTones: Readonly<Record<LogRow['state'], Tone>> = {
 
 export function LogState({ log: { state } }: { log: LogRow }): VNode {
   return <Badge tone={stateTones[state]}>{state}</Badge>;
+}
+
+/** While no replica is running, the size is the last known one. */
+export function LogSize({ log: { bytes, asOfMs } }: { log: LogRow }): VNode {
+  return (
+    <>
+      <span>{bytes === undefined ? 'unknown' : formatSize(bytes)}</span>
+      {asOfMs !== undefined && <small class="outdated"> as of {timeToSeconds(asOfMs)} UTC</small>}
+    </>
+  );
 }
 
 export function Placement({ log: { replicas, leader } }: { log: LogRow }): VNode {
@@ -86,7 +96,9 @@ function SpaceTable({ logs }: { logs: readonly LogRow[] }): VNode {
             ({ name, space }) =>
               space && (
                 <tr key={name}>
-                  <th scope="row">{logTitle(name)}</th>
+                  <th scope="row" class="name">
+                    {logTitle(name)}
+                  </th>
                   <td class="number">{formatSize(space.liveBytes)}</td>
                   <td class="number">{formatSize(space.reclaimableBytes)}</td>
                   <td class="number">
@@ -104,6 +116,7 @@ function SpaceTable({ logs }: { logs: readonly LogRow[] }): VNode {
 
 function ConsumerLine({ row }: { row: ConsumerRow }): VNode {
   const { log, name, offset, lagBytes, oldestWaitMs, holder, failure, firstOffset } = row;
+  const hasMissed = firstOffset !== undefined;
   const command = (verb: string, ...operands: string[]): VNode => (
     <code>{commandLine(`cursors ${verb}`, [name, ...operands], logFlags(row))}</code>
   );
@@ -111,21 +124,25 @@ function ConsumerLine({ row }: { row: ConsumerRow }): VNode {
     <>
       <tr>
         <td class="name">{visibleName(name)}</td>
-        <td>{logTitle(log ?? '')}</td>
-        <td>{holder === undefined ? absent : visibleName(holder.process ?? 'unknown')}</td>
+        <td class="name short">{logTitle(log ?? '')}</td>
+        <td class="name short">
+          {holder === undefined ? absent : visibleName(holder.process ?? 'unknown')}
+        </td>
         <td class="number mono">{offset}</td>
-        <td class="number">{formatSize(lagBytes)}</td>
-        <td class="number">{lagBytes === 0 ? absent : duration(oldestWaitMs)}</td>
+        <td class="number">
+          {hasMissed ? <Badge tone="critical">missed data</Badge> : formatSize(lagBytes)}
+        </td>
+        <td class="number">{lagBytes === 0 || hasMissed ? absent : duration(oldestWaitMs)}</td>
       </tr>
-      {firstOffset !== undefined && (
+      {hasMissed && (
         <tr>
           <td colSpan={6} class="prose">
-            <Badge tone="critical">missed entries</Badge> To continue without them, run{' '}
+            Entries were removed before it read them. To continue without them, run{' '}
             {command('set', 'start')}.
           </td>
         </tr>
       )}
-      {firstOffset === undefined && failure !== undefined && (
+      {!hasMissed && failure !== undefined && (
         <tr>
           <td colSpan={6} class="prose">
             <Badge tone="warning">attempt {failure.attempts} failed</Badge>{' '}
@@ -186,10 +203,21 @@ function ConsumerTable(): VNode {
   );
 }
 
-export function LogsPage({ logs }: { logs: readonly LogRow[] }): VNode {
+export function LogsPage({ overview: { logs, nodes } }: { overview: Overview }): VNode {
+  const isDown = nodes.every(({ role }) => role === 'unreachable');
   return (
     <>
       <h1>Logs</h1>
+      {isDown && (
+        <div class="notice critical" role="alert">
+          <strong>No node is reachable</strong>
+          <span>
+            {logs.some(({ asOfMs }) => asOfMs !== undefined)
+              ? 'These are the logs and sizes that were last known.'
+              : 'The named logs and the sizes are unknown.'}
+          </span>
+        </div>
+      )}
       <section class="card">
         <table aria-label="Logs">
           <thead>
@@ -206,13 +234,13 @@ export function LogsPage({ logs }: { logs: readonly LogRow[] }): VNode {
           <tbody>
             {logs.map((log) => (
               <tr key={log.name}>
-                <th scope="row">
+                <th scope="row" class="name">
                   <a class="row-link" href={linkTo('log', { name: log.name })}>
                     {logTitle(log.name)}
                   </a>
                   {log.name === reservedLog && <span class="muted"> {log.name}</span>}
                   {log.prefix !== undefined && (
-                    <span class="muted"> shard of {shardText(log.prefix)}</span>
+                    <span class="muted"> shard of {shardText(streamName(log.prefix))}</span>
                   )}
                 </th>
                 <td>
@@ -221,8 +249,10 @@ export function LogsPage({ logs }: { logs: readonly LogRow[] }): VNode {
                 <td>
                   <Placement log={log} />
                 </td>
-                <td class="number">{formatSize(log.bytes)}</td>
-                <td class="number mono">{log.commitOffset}</td>
+                <td class="number">
+                  <LogSize log={log} />
+                </td>
+                <td class="number mono">{log.commitOffset ?? absent}</td>
                 <td>{retentionSummary(log)}</td>
                 <td>{archiveText([log])}</td>
               </tr>
@@ -232,7 +262,7 @@ export function LogsPage({ logs }: { logs: readonly LogRow[] }): VNode {
       </section>
       <ConsumerTable />
       {logs.some(({ space }) => space !== undefined) && <SpaceTable logs={logs} />}
-      {logs.every(({ name }) => name === '' || name === reservedLog) && (
+      {!isDown && logs.every(({ name }) => name === '' || name === reservedLog) && (
         <p class="muted">
           Create a named log with <code>{commandLine('logs create NAME')}</code>.
         </p>

@@ -79,7 +79,7 @@ function QueueTable({ queues }: { queues: readonly QueueSummary[] }): VNode {
       <tbody>
         {queues.map((queue) => (
           <tr key={queue.name}>
-            <th scope="row" class="name stored">
+            <th scope="row" class="name">
               <a
                 class="row-link"
                 href={linkTo('queue', { name: queue.name, state: firstState(queue) })}
@@ -172,12 +172,12 @@ function JobTable(props: { queue: string; state: string; jobs: readonly JobLine[
       <tbody>
         {jobs.map((job) => (
           <tr key={job.id}>
-            <th scope="row" class="name id">
+            <th scope="row" class="name short">
               <a class="row-link" href={linkTo('job', { queue, id: job.id })}>
                 {visibleName(job.id)}
               </a>
             </th>
-            <td class="name stored">{visibleName(job.name)}</td>
+            <td class="name">{visibleName(job.name)}</td>
             <td>{timeToSeconds(job[timeField])}</td>
             <td class="number">{job.attemptsMade}</td>
             {hasReasons && <td class="prose">{visible(job.failedReason ?? '')}</td>}

@@ -40,10 +40,11 @@ export function withOverview(overview: Overview, history: RateHistory | undefine
 
 function throughput(before: Overview, now: Overview): number {
   let bytes = 0;
-  for (const { name, commitOffset } of now.logs) {
+  for (const { name, commitOffset = 0 } of now.logs) {
     // Without a leader, the offset may be that of an outdated replica.
     const earlier = before.logs.find((log) => log.name === name && log.leader !== undefined);
-    if (earlier !== undefined) bytes += Math.max(0, commitOffset - earlier.commitOffset);
+    if (earlier?.commitOffset !== undefined)
+      bytes += Math.max(0, commitOffset - earlier.commitOffset);
   }
   return (1000 * bytes) / (now.timeMs - before.timeMs);
 }

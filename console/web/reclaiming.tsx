@@ -74,7 +74,7 @@ export function LogCursors({ rows }: { rows: readonly CursorRow[] }): VNode {
             <tbody>
               {kept.map(({ name, offset }) => (
                 <tr key={name}>
-                  <td class="name stored">
+                  <td class="name">
                     {builtInMachines.get(name.replace(machineCursors, ''))}{' '}
                     <span class="muted">{visibleName(name)}</span>
                   </td>

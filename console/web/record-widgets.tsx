@@ -14,13 +14,8 @@ type ValueSource =
   | { readonly query: 'jobValue'; readonly input: Omit<InputOf<'jobValue'>, 'at'> };
 
 /** The value is requested only after a click. The address does not record that, so a shared link reveals nothing. */
-export function Concealed(props: {
-  title: string;
-  bytes: number;
-  source: ValueSource;
-  version?: number;
-}): VNode {
-  const { title, bytes, source, version } = props;
+export function Concealed(props: { title: string; bytes: number; source: ValueSource }): VNode {
+  const { title, bytes, source } = props;
   const [isOpen, setOpen] = useState(false);
   return (
     <section class="card" aria-label={title}>
@@ -34,7 +29,7 @@ export function Concealed(props: {
           {isOpen ? 'Hide' : 'Show'} {title.toLowerCase()}
         </button>
       </div>
-      {isOpen && <Value key={`${version} ${bytes}`} source={source} />}
+      {isOpen && <Value source={source} />}
     </section>
   );
 }
@@ -49,7 +44,7 @@ function Value({ source }: { source: ValueSource }): VNode {
 
 function ValuePart({ value, onMove }: { value: StoredValue; onMove: (at: number) => void }): VNode {
   const { at, bytes, kind } = value;
-  const data = useMemo(() => fromBase64(value.data), [value]);
+  const data = useMemo(() => fromBase64(value.data), [value.data]);
   const [end, isWhole] = [at + data.length, data.length === bytes];
   return (
     <>
@@ -66,7 +61,11 @@ function ValuePart({ value, onMove }: { value: StoredValue; onMove: (at: number)
             {formatSize(at)} to {formatSize(end)} of {formatSize(bytes)}
           </span>
           <div class="group">
-            <button class="button" disabled={at === 0} onClick={() => onMove(at - sliceBytesMax)}>
+            <button
+              class="button"
+              disabled={at === 0}
+              onClick={() => onMove(Math.max(0, at - sliceBytesMax))}
+            >
               Previous part
             </button>
             <button class="button" disabled={end >= bytes} onClick={() => onMove(end)}>

@@ -1,7 +1,7 @@
 /** The text search of a log or stream. */
 import type { ComponentChildren, VNode } from 'preact';
 import { createContext } from 'preact';
-import { useContext, useLayoutEffect, useState } from 'preact/hooks';
+import { useContext, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { formatSize } from '../../common/wording.js';
 import type { Excerpt, SearchProgress } from '../backend/console-messages.js';
 import { searchTextLengthMax } from '../backend/console-messages.js';
@@ -34,17 +34,27 @@ export function Repeatable({ children }: { children: ComponentChildren }): VNode
   );
 }
 
+/** A search replaces the view with its field. The new field takes over the text and the focus. */
+let submitted: { readonly field: HTMLInputElement; readonly link: string } | undefined;
+
 /** `linkFor` returns the address of a search, or for empty text that of the view without one. */
 export function SearchInput(props: { text?: string; linkFor: (text: string) => string }): VNode {
   const { text: searched = '', linkFor } = props;
   const repeat = useContext(RepeatSearch);
-  const submit = (wanted: string): void => {
-    const link = linkFor(wanted);
+  const own = useRef<HTMLInputElement>(null);
+  const submit = (field: HTMLInputElement): void => {
+    const link = linkFor(field.value);
+    submitted = { field, link };
     if (link === linkWith({})) repeat();
     else location.assign(link);
   };
-  const [text, setText] = useState(searched);
-  useLayoutEffect(() => setText(searched), [searched]);
+  useLayoutEffect(() => {
+    const previous = submitted?.link === linkWith({}) ? submitted.field : undefined;
+    submitted = undefined;
+    if (own.current === null) return;
+    own.current.value = previous?.value ?? searched;
+    if (previous !== undefined) own.current.focus();
+  }, []);
   return (
     <input
       type="search"
@@ -52,10 +62,9 @@ export function SearchInput(props: { text?: string; linkFor: (text: string) => s
       aria-keyshortcuts="s"
       placeholder="Search for text"
       maxLength={searchTextLengthMax}
-      value={text}
-      onInput={({ currentTarget }) => setText(currentTarget.value)}
+      ref={own}
       onKeyDown={({ key, currentTarget }) => {
-        if (key === 'Enter') submit(currentTarget.value);
+        if (key === 'Enter') submit(currentTarget);
       }}
     />
   );
@@ -75,6 +84,7 @@ export function SearchStatus<Place>(props: StatusProps<Place>): VNode {
   const { loading, isStopped, onStop, linkFrom, origin } = props;
   const { matches = [], scannedBytes = 0, state = 'running', next } = loading.value ?? {};
   const isRunning = state === 'running' && !isStopped && loading.failure === undefined;
+  const completeTone = matches.length > 0 ? 'good' : 'neutral';
   const outcomes = {
     running: isStopped ? 'stopped' : 'searching',
     complete: 'searched to the end',
@@ -97,7 +107,7 @@ export function SearchStatus<Place>(props: StatusProps<Place>): VNode {
       <span class="outcome muted" aria-live="polite">
         {loading.failure === undefined && (
           <>
-            <Badge tone={state === 'complete' ? 'good' : isRunning ? 'accent' : 'warning'}>
+            <Badge tone={state === 'complete' ? completeTone : isRunning ? 'accent' : 'warning'}>
               {outcomes[state]}
             </Badge>{' '}
             {matches.length === 1 ? '1 match' : `${matches.length} matches`} in{' '}
@@ -109,19 +119,31 @@ export function SearchStatus<Place>(props: StatusProps<Place>): VNode {
   );
 }
 
-export function Matches(props: {
-  loading: Loading<SearchProgress<unknown, unknown>>;
-  children: ComponentChildren;
-}): VNode {
+interface MatchesProps extends Pick<StatusProps<unknown>, 'loading' | 'origin'> {
+  /** The address of the same search from the start. */
+  readonly restart: string;
+  /** Identifies the match that is open, once it is listed. */
+  readonly selected: unknown;
+  readonly children: ComponentChildren;
+}
+
+export function Matches(props: MatchesProps): VNode {
+  const { origin, restart, selected } = props;
   const { value, failure } = props.loading;
   return (
-    <Scroller>
+    <Scroller selected={selected}>
       {failure !== undefined && <Pending of={props.loading} />}
       <table class="entries" aria-label="Matches">
         {props.children}
       </table>
       {value?.matches.length === 0 && value.state !== 'running' && (
-        <Empty title={value.state === 'complete' ? 'No matches' : 'No matches so far'} />
+        <Empty title={`No matches ${value.state === 'complete' ? origin || '' : 'so far'}`.trim()}>
+          {origin && (
+            <>
+              Earlier data is not part of this search. <a href={restart}>Search from the start</a>
+            </>
+          )}
+        </Empty>
       )}
     </Scroller>
   );

@@ -9,11 +9,18 @@ import type {
   ToServer,
   Welcome,
 } from '../backend/console-messages.js';
-import { heartbeatMs } from '../backend/console-messages.js';
+import { heartbeatMs, overdueMs } from '../backend/console-messages.js';
 
 const retryMs = 1000;
 const missedHeartbeatsMax = 10;
 const tokenKey = 'loglog.token';
+
+const overdueFailure: Failure = {
+  code: 'DEADLINE',
+  message: `the cluster has not answered within ${overdueMs / 1000} s`,
+  isTemporary: true,
+  isMissing: false,
+};
 
 export interface LinkState {
   readonly phase: 'connecting' | 'connected' | 'disconnected' | 'unauthenticated';
@@ -32,12 +39,29 @@ class ServerLink {
   state: LinkState = { phase: 'connecting' };
   onChange: (state: LinkState) => void = () => undefined;
   readonly #subscriptions = new Map<number, Subscription>();
+  #outdatedCount = 0;
   #socket: WebSocket | undefined;
   #timer: number | undefined;
   #lastId = 0;
 
   get token(): string | undefined {
     return sessionStorage.getItem(tokenKey) ?? undefined;
+  }
+
+  /** Whether the page shows a result that cannot be refreshed at the moment. */
+  get isOutdated(): boolean {
+    return this.#outdatedCount > 0;
+  }
+
+  /** Returns the function that removes the mark. */
+  markOutdated(): () => void {
+    const count = (change: number): void => {
+      this.#outdatedCount += change;
+      // The caller may be in the middle of rendering.
+      queueMicrotask(() => this.onChange(this.state));
+    };
+    count(1);
+    return () => count(-1);
   }
 
   /** The token is kept for this tab only, and is never part of a URL. */
@@ -83,7 +107,11 @@ class ServerLink {
         break;
       case 'failed':
         this.#subscriptions.get(message.id)?.onFailure(message.failure);
-        if (message.failure.isTemporary) setTimeout(() => this.#open(message.id), retryMs);
+        if (message.failure.isTemporary || message.failure.isMissing)
+          setTimeout(() => this.#open(message.id), retryMs);
+        break;
+      case 'overdue':
+        this.#subscriptions.get(message.id)?.onFailure(overdueFailure);
         break;
       case 'refused':
         if (message.failure.code !== 'UNAUTHENTICATED')
@@ -135,25 +163,36 @@ export interface Loading<Value> {
   readonly failure?: Failure;
 }
 
-/** Combines the results of a query. The previous value remains while a changed input is loading. */
+/**
+ * Combines the results of a query. The previous value remains while a changed input is loading. During a temporary failure,
+ * a value of the same input remains as well, and the page is marked. A change of `revision` repeats the query.
+ */
 export function useResults<Name extends QueryName, Value>(
   name: Name,
   input: InputOf<Name> | undefined,
   combine: (result: ResultOf<Name>, previous: Value | undefined) => Value,
+  revision?: string,
 ): Loading<Value> {
   const [state, setState] = useState<Loading<Value>>({});
-  useEffect(
-    () =>
-      input &&
-      link.subscribe({
-        name,
-        input,
-        onResult: (result: ResultOf<Name>) =>
-          setState(({ value }) => ({ value: combine(result, value) })),
-        onFailure: (failure) => setState({ failure }),
-      }),
-    [name, JSON.stringify(input)],
-  );
+  useEffect(() => {
+    if (input === undefined) return undefined;
+    let hasResult = false;
+    return link.subscribe({
+      name,
+      input,
+      onResult(result: ResultOf<Name>) {
+        hasResult = true;
+        setState(({ value }) => ({ value: combine(result, value) }));
+      },
+      onFailure(failure) {
+        const keepsValue = hasResult && failure.isTemporary;
+        setState(({ value }) => ({ failure, value: keepsValue ? value : undefined }));
+      },
+    });
+  }, [name, JSON.stringify(input), revision]);
+  const isOutdated =
+    input !== undefined && state.failure !== undefined && state.value !== undefined;
+  useEffect(() => (isOutdated ? link.markOutdated() : undefined), [isOutdated]);
   return state;
 }
 

@@ -1,22 +1,16 @@
 /** The places in a stream that contain a text. */
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import type { ResultOf, StreamDetails, StreamPlace } from '../backend/console-messages.js';
-import { FormatChoice, formatOf, StreamSlice } from './data-viewer.js';
-import type { Address } from './page-address.js';
+import type { ResultOf } from '../backend/console-messages.js';
+import { FormatChoice, formatOf } from './data-viewer.js';
 import { linkWith } from './page-address.js';
 import { Highlighted, Matches, SearchInput, SearchStatus, withProgress } from './search-results.js';
-import { useQuery, useResults } from './server-link.js';
-import { Action, Pending } from './widgets.js';
+import { useResults } from './server-link.js';
+import type { StreamProps } from './stream-data.js';
+import { decoded, linkToRange, linkToStreamSearch, RangeData } from './stream-data.js';
+import { Action, Scroller } from './widgets.js';
 
-type Props = Pick<Address, 'parameters'> & { readonly stream: StreamDetails };
-
-/** `start` and `skip` say where the search begins. `from` and `at` are the selected match. */
-export function linkToStreamSearch(text: string, start?: StreamPlace): string {
-  return linkWith({ find: text, start: start?.from, skip: start?.at, from: '', at: '' });
-}
-
-export function StreamMatches({ stream, parameters }: Props): VNode {
+export function StreamMatches({ stream, parameters }: StreamProps): VNode {
   const { find = '', start, skip = '0', from, at } = parameters;
   const [isStopped, setStopped] = useState(false);
   const [first] = useState(start ?? stream.firstOffset);
@@ -25,6 +19,10 @@ export function StreamMatches({ stream, parameters }: Props): VNode {
     'streamSearch',
     isStopped ? undefined : input,
     withProgress,
+  );
+  const origin = start !== undefined && 'after the previous results';
+  const selected = loading.value?.matches.find(
+    (each) => each.from === from && String(each.at) === at,
   );
   return (
     <section class="card fill">
@@ -38,15 +36,20 @@ export function StreamMatches({ stream, parameters }: Props): VNode {
           isStopped={isStopped}
           onStop={() => setStopped(true)}
           linkFrom={(next) => linkToStreamSearch(find, next)}
-          origin={start !== undefined && 'after the previous results'}
+          origin={origin}
         />
         <FormatChoice format={formatOf(parameters['format'])} />
       </div>
       <div class="panes">
-        <Matches loading={loading}>
+        <Matches
+          loading={loading}
+          origin={origin}
+          restart={linkToStreamSearch(find)}
+          selected={selected}
+        >
           <tbody class="mono">
             {loading.value?.matches.map((match, index) => (
-              <tr key={index} aria-current={match.from === from && String(match.at) === at}>
+              <tr key={index} aria-current={match === selected}>
                 <td class="number">
                   <a class="row-link" href={linkWith({ from: match.from, at: match.at })}>
                     {index + 1}
@@ -65,22 +68,22 @@ export function StreamMatches({ stream, parameters }: Props): VNode {
   );
 }
 
-function MatchPane({ stream, parameters }: Props): VNode {
+function MatchPane({ stream, parameters }: StreamProps): VNode {
   const { from = '', at = '0', format } = parameters;
-  const loading = useQuery('streamData', { path: stream.path, from, at: Number(at) });
+  const place = { from, at: Number(at) };
+  const loading = useResults('streamData', { path: stream.path, ...place }, decoded);
   return (
     <aside aria-label="Match">
       <div class="toolbar">
         <h2 class="grow">Stream data</h2>
+        <Action href={linkToRange('from', place)}>In the stream</Action>
         <Action href={linkWith({ from: '', at: '' })} shortcut="Escape">
           Close
         </Action>
       </div>
-      {loading.value === undefined ? (
-        <Pending of={loading} />
-      ) : (
-        <StreamSlice slice={loading.value} choice={formatOf(format)} />
-      )}
+      <Scroller page={loading.value}>
+        <RangeData loading={loading} format={formatOf(format)} />
+      </Scroller>
     </aside>
   );
 }

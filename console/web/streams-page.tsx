@@ -2,6 +2,7 @@
 import type { VNode } from 'preact';
 import { formatSize } from '../../common/wording.js';
 import type { ListedRow, StreamRow } from '../backend/console-messages.js';
+import { streamName } from './data-formats.js';
 import { absent, timeToSeconds } from './display-units.js';
 import { PrefixInput } from './list-controls.js';
 import type { Address } from './page-address.js';
@@ -17,7 +18,7 @@ export function StreamState({ stream: { closed } }: { stream: StreamRow }): VNod
 export function StreamsPage(
   props: Pick<Address, 'parameters'> & { permitted: readonly string[] },
 ): VNode {
-  const { prefix = props.permitted[0] ?? '', after } = props.parameters;
+  const { prefix = streamName(props.permitted[0] ?? ''), after } = props.parameters;
   const loading = useQuery('streams', { prefix, after });
   const page = loading.value;
   return (
@@ -27,8 +28,8 @@ export function StreamsPage(
         <div class="toolbar">
           <PrefixInput view="streams" prefix={prefix} />
           {props.permitted.map((each) => (
-            <Action key={each} href={linkTo('streams', { prefix: each })}>
-              {each}
+            <Action key={each} href={linkTo('streams', { prefix: streamName(each) })}>
+              {streamName(each)}
             </Action>
           ))}
           <span class="grow" />
@@ -74,13 +75,13 @@ function StreamTable({ streams }: { streams: readonly ListedRow[] }): VNode {
           <tr key={stream.path}>
             <th scope="row" class="name">
               <a class="row-link" href={linkTo('stream', { path: stream.path })}>
-                {stream.path}
+                {streamName(stream.path)}
               </a>
             </th>
             <td>
               <StreamState stream={stream} />
             </td>
-            <td class="name">{stream.contentType}</td>
+            <td class="name short">{stream.contentType}</td>
             <td class="number">{stream.usage ? formatSize(stream.usage.bytes) : absent}</td>
             <td>{lastWriteText(stream)}</td>
             {hasShards && <td class="mono muted">{stream.shard ?? absent}</td>}

@@ -29,6 +29,14 @@ export function Empty({ title, children }: Parent & { title: string }): VNode {
 /** In place of a value that has not been loaded. */
 export function Pending({ of: { failure } }: { of: Loading<unknown> }): VNode {
   if (failure === undefined) return <div class="empty">Loading…</div>;
+  if (failure.isMissing)
+    return (
+      <Empty title="Not found">
+        {visible(failure.message)}
+        <br />
+        This page updates as soon as it exists.
+      </Empty>
+    );
   const title = failure.isTemporary ? 'Unavailable, retrying…' : 'Cannot be displayed';
   return (
     <div role="alert">
@@ -72,9 +80,11 @@ interface ScrollerProps extends Parent {
   /** Otherwise, a change of this value scrolls to the start, or with `toEnd` to the end. */
   readonly page?: unknown;
   readonly toEnd?: boolean;
+  /** A change of this value, or of `page`, brings the current row and the pane of its data into view. */
+  readonly selected?: unknown;
 }
 
-export function Scroller({ follows, page, toEnd, children }: ScrollerProps): VNode {
+export function Scroller({ follows, page, toEnd, selected, children }: ScrollerProps): VNode {
   const element = useRef<HTMLDivElement>(null);
   const isAtEnd = useRef(true);
   const scroll = (down = false): void =>
@@ -82,6 +92,12 @@ export function Scroller({ follows, page, toEnd, children }: ScrollerProps): VNo
   useLayoutEffect(() => {
     if (!follows) scroll(toEnd);
   }, [page]);
+  useLayoutEffect(() => {
+    const row = element.current?.querySelector('tr[aria-current=true]');
+    if (!row) return;
+    element.current?.closest('.panes')?.scrollIntoView({ block: 'nearest' });
+    row.scrollIntoView({ block: 'nearest' });
+  }, [page, selected]);
   useLayoutEffect(() => {
     isAtEnd.current = true;
   }, [follows]);
@@ -119,13 +135,17 @@ export function Cursors({
           </tr>
         </thead>
         <tbody>
-          {rows.map(({ name, offset, lagBytes, oldestWaitMs }) => (
+          {rows.map(({ name, offset, lagBytes, oldestWaitMs, hasMissed }) => (
             <tr key={name}>
               <td class="name">{visible(name)}</td>
               <td class="number mono">{offset}</td>
-              <td class="number">{formatSize(lagBytes)}</td>
+              <td class="number">
+                {hasMissed ? <Badge tone="critical">missed data</Badge> : formatSize(lagBytes)}
+              </td>
               {oldestWaitMs !== undefined && (
-                <td class="number">{lagBytes === 0 ? absent : duration(oldestWaitMs)}</td>
+                <td class="number">
+                  {lagBytes === 0 || hasMissed ? absent : duration(oldestWaitMs)}
+                </td>
               )}
             </tr>
           ))}

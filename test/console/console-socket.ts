@@ -37,7 +37,7 @@ export class ConsoleSocket {
     socket.on('message', (data: Buffer) => {
       this.transcript += data.toString();
       const message = JSON.parse(data.toString()) as ToPage;
-      if (message.type !== 'heartbeat') this.#unread.push(message);
+      if (message.type !== 'heartbeat' && message.type !== 'overdue') this.#unread.push(message);
     });
   }
 

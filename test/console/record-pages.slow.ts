@@ -1,12 +1,12 @@
 /** `loglog console` in Chromium, beside an application with jobs, keys, locks and a consumer group. */
 import t from 'tap';
 import { quiet } from '../../common/logger.js';
-import { Printed, resultOf, Shell } from '../cli/shell.js';
+import { Shell } from '../cli/shell.js';
 import { withoutBrowser as skip } from '../support/browser.js';
 import { temporaryDirectory } from '../support/temporary.js';
 import { application } from '../records/application.js';
 import { failOn } from '../streams/failed-groups.js';
-import { markup, openPage } from './console-page.js';
+import { markup, openPage, serveConsole } from './console-page.js';
 
 t.test('the console of an application', { skip }, async (t) => {
   const directory = await temporaryDirectory(t);
@@ -25,14 +25,11 @@ t.test('the console of an application', { skip }, async (t) => {
   let release = (): void => undefined;
   const released = new Promise<void>((resolve) => (release = resolve));
   const requests = [1, 2].map(() => locks.request(markup, () => released));
-  const served = new Shell().start(['console', '--data', directory]);
-  const ended = resultOf(served);
   t.teardown(async () => {
     release();
-    served.kill('SIGTERM');
-    await Promise.all([ended, ...requests]);
+    await Promise.all(requests);
   });
-  const [, url = ''] = await new Printed(served).match(/^the console is at (\S+)$/);
+  const url = await serveConsole(t, '--data', directory);
   const { page, errors, received } = await openPage(t, url);
   const commands = (): Promise<string[]> => page.locator('.command').allTextContents();
   const showsOnlyText = async (): Promise<void> =>

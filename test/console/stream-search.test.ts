@@ -3,6 +3,7 @@ import type { StreamMatch, StreamPlace } from '../../console/backend/console-mes
 import type { SearchedPage } from '../../console/backend/stream-search.js';
 import { searchPages } from '../../console/backend/stream-search.js';
 import { TextFinder } from '../../console/backend/text-finder.js';
+import { asJson, asText } from '../../console/web/data-formats.js';
 import { fc, runs } from '../support/seeds.js';
 
 const matchesOf = (text: string, data: Buffer): string[] =>
@@ -42,6 +43,26 @@ t.test('any text is found in JSON that is restricted to ASCII', async (t) => {
       (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`,
     );
     return matchesOf(text, Buffer.from(json)).length > 0;
+  });
+  t.doesNotThrow(() => fc.assert(property, { numRuns: runs(200, 20_000) }));
+});
+
+t.test('text that was copied from the page matches the stored bytes', async (t) => {
+  const data = Buffer.from('{"a" : 1,"b":[2]} concatenate\nline \u001b[0m');
+  t.same(matchesOf('   "a": 1,   "b": [ ', data), ['1 "a" : 1,"b":[']);
+  t.same(matchesOf('nate line', data), ['25 nate\\nline']);
+  t.same(matchesOf(asText(data.subarray(-4)), data), ['35 \\u001b[0m']);
+  t.same(
+    [' cat ', 'con cat', 'nateline'].flatMap((text) => matchesOf(text, data)),
+    [],
+  );
+  const property = fc.property(fc.json(), fc.nat(5), (json, first) => {
+    const lines = (asJson(Buffer.from(json)) ?? '').split('\n');
+    const copied = lines
+      .slice(first % lines.length)
+      .join(' ')
+      .slice(0, 256);
+    return matchesOf(copied, Buffer.from(json)).length > 0;
   });
   t.doesNotThrow(() => fc.assert(property, { numRuns: runs(200, 20_000) }));
 });
