@@ -175,9 +175,10 @@ export class ClusterSurvey {
       const row = listed.name === machineLogName ? { ...listed, retention } : listed;
       if (row.replicas.some(({ lagBytes }) => lagBytes !== undefined)) return row;
       const known = previous.find(({ name }) => name === row.name);
-      const asOfMs = known?.bytes === undefined ? undefined : (known.asOfMs ?? timeMs);
-      const archive = known?.archive && {};
-      return { ...row, commitOffset: known?.commitOffset, bytes: known?.bytes, asOfMs, archive };
+      const { commitOffset, bytes, space } = known ?? {};
+      const asOfMs = bytes === undefined ? undefined : (known?.asOfMs ?? timeMs);
+      // A log keeps its archive, whose lag is unknown.
+      return { ...row, commitOffset, bytes, space, asOfMs, archive: known?.archive && {} };
     });
   }
 

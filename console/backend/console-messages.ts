@@ -149,7 +149,7 @@ export interface LogRow {
   readonly commitOffset?: number | undefined;
   /** On the disk of the largest replica. */
   readonly bytes?: number | undefined;
-  /** Set while no replica is running: when `commitOffset` and `bytes` were reported. */
+  /** Set while no replica is running: when `commitOffset`, `bytes` and `space` were reported. */
   readonly asOfMs?: number | undefined;
   readonly replicas: readonly ReplicaRow[];
   /** Absent for the default and the reserved log if the console does not know the options of the nodes. */

@@ -54,7 +54,8 @@ export function ClusterPage({ history: { overview, samples } }: { history: RateH
           {nodes.filter(({ role }) => role !== 'unreachable').length} of {nodes.length}
         </Fact>
         <Fact name="Leader">
-          {nodes.find(({ role }) => role === 'leader')?.id ?? 'None'} <small>term {term}</small>
+          {nodes.find(({ role }) => role === 'leader')?.id ?? 'None'}{' '}
+          {term > 0 && <small>term {term}</small>}
         </Fact>
         <Fact name="Logs">{isUnknown ? 'Unknown' : logs.length}</Fact>
         <Fact name="Data">

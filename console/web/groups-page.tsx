@@ -71,8 +71,8 @@ function GroupTable({ groups }: { groups: readonly GroupRow[] }): VNode {
       <thead>
         <tr>
           <th>Group</th>
-          <th>Streams</th>
           <th>State</th>
+          <th>Streams</th>
           {Object.keys(figures).map((title) => (
             <th key={title} class="number">
               {title}
@@ -88,10 +88,10 @@ function GroupTable({ groups }: { groups: readonly GroupRow[] }): VNode {
                 {group.name}
               </a>
             </th>
-            <td class="name short">{groupSubject(streamName(group.prefix), group.isSchedule)}</td>
             <td>
               <State group={group} />
             </td>
+            <td class="name short">{groupSubject(streamName(group.prefix), group.isSchedule)}</td>
             {Object.entries(figures).map(([title, valueOf]) => (
               <td key={title} class="number">
                 {group.lag ? valueOf(group.lag) : absent}

@@ -137,18 +137,22 @@ function ConsumerLine({ row }: { row: ConsumerRow }): VNode {
       {hasMissed && (
         <tr>
           <td colSpan={6} class="prose">
-            Entries were removed before it read them. To continue without them, run{' '}
-            {command('set', 'start')}.
+            <p>
+              Entries were removed before it read them. To continue without them, run{' '}
+              {command('set', 'start')}.
+            </p>
           </td>
         </tr>
       )}
       {!hasMissed && failure !== undefined && (
         <tr>
           <td colSpan={6} class="prose">
-            <Badge tone="warning">attempt {failure.attempts} failed</Badge>{' '}
-            {visibleName(failure.error)}
-            <br />
-            See {command('show')}, and fix the cause or run {command('skip')}.
+            <p>
+              <Badge tone="warning">attempt {failure.attempts} failed</Badge>{' '}
+              {visibleName(failure.error)}
+              <br />
+              See {command('show')}, and fix the cause or run {command('skip')}.
+            </p>
           </td>
         </tr>
       )}

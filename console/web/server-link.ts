@@ -38,6 +38,8 @@ interface Subscription {
 class ServerLink {
   state: LinkState = { phase: 'connecting' };
   onChange: (state: LinkState) => void = () => undefined;
+  /** The latest value of each kind of query, with its input as `key`. It outlives the view. */
+  readonly lastValues = new Map<QueryName, { readonly key: string; readonly value: unknown }>();
   readonly #subscriptions = new Map<number, Subscription>();
   #outdatedCount = 0;
   #socket: WebSocket | undefined;
@@ -68,6 +70,7 @@ class ServerLink {
   authenticate(token: string | undefined): void {
     if (token === undefined) sessionStorage.removeItem(tokenKey);
     else sessionStorage.setItem(tokenKey, token);
+    this.lastValues.clear();
     this.#enter({ phase: 'connecting' });
     this.connect();
   }
@@ -163,9 +166,14 @@ export interface Loading<Value> {
   readonly failure?: Failure;
 }
 
+/** An outage does not invalidate what the page knows. A refusal does. */
+function isOutage({ isTemporary, code }: Failure): boolean {
+  return isTemporary && code !== 'RESOURCE_EXHAUSTED';
+}
+
 /**
- * Combines the results of a query. The previous value remains while a changed input is loading. During a temporary failure,
- * a value of the same input remains as well, and the page is marked. A change of `revision` repeats the query.
+ * Combines the results of a query. The previous value remains while a changed input is loading. During an outage, the value
+ * is the last known one for the input, and the page is marked. A change of `revision` repeats the query.
  */
 export function useResults<Name extends QueryName, Value>(
   name: Name,
@@ -174,22 +182,29 @@ export function useResults<Name extends QueryName, Value>(
   revision?: string,
 ): Loading<Value> {
   const [state, setState] = useState<Loading<Value>>({});
+  const key = JSON.stringify(input);
   useEffect(() => {
     if (input === undefined) return undefined;
-    let hasResult = false;
+    const lastKnown = (): Value | undefined => {
+      const known = link.lastValues.get(name);
+      return known?.key === key ? (known.value as Value) : undefined;
+    };
+    if (link.state.phase !== 'connected') setState({ value: lastKnown() });
     return link.subscribe({
       name,
       input,
-      onResult(result: ResultOf<Name>) {
-        hasResult = true;
-        setState(({ value }) => ({ value: combine(result, value) }));
-      },
+      onResult: (result: ResultOf<Name>) =>
+        setState((previous) => {
+          const value = combine(result, previous.value);
+          link.lastValues.set(name, { key, value });
+          return { value };
+        }),
       onFailure(failure) {
-        const keepsValue = hasResult && failure.isTemporary;
-        setState(({ value }) => ({ failure, value: keepsValue ? value : undefined }));
+        if (!isOutage(failure)) link.lastValues.delete(name);
+        setState({ failure, value: lastKnown() });
       },
     });
-  }, [name, JSON.stringify(input), revision]);
+  }, [name, key, revision]);
   const isOutdated =
     input !== undefined && state.failure !== undefined && state.value !== undefined;
   useEffect(() => (isOutdated ? link.markOutdated() : undefined), [isOutdated]);

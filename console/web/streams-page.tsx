@@ -43,7 +43,13 @@ export function StreamsPage(
             </Action>
           </div>
         </div>
-        {page === undefined ? <Pending of={loading} /> : <StreamTable streams={page.streams} />}
+        {page === undefined ? (
+          <Pending of={loading} />
+        ) : (
+          <div class="wide">
+            <StreamTable streams={page.streams} />
+          </div>
+        )}
         {page?.streams.length === 0 && (
           <Empty title="No streams">
             {prefix === ''

@@ -47,7 +47,7 @@ async function showsFailures(t: Test, page: Page, client: Client): Promise<void>
   await failOn(streams, 'emails', options, paths, { data: markup, error: markup });
   await page.keyboard.press('4');
   await page
-    .getByRole('row', { name: /emails\/\* failed .* 101 / })
+    .getByRole('row', { name: /failed emails\/\* .* 101 / })
     .getByRole('link')
     .click();
   await page.getByText(`the first ${rowsMax} failures`).waitFor();

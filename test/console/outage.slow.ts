@@ -57,7 +57,7 @@ t.test('the console marks the last known state, and recovers', { skip }, async (
       t.match(await row.textContent(), [...sizes][index]);
     }
     await page.getByRole('link', { name: 'Locks', exact: true }).click();
-    await page.getByText('Unavailable, retrying').waitFor();
+    await page.locator('.stale').getByText('first-lock').waitFor();
   });
 
   await start('second-lock');
