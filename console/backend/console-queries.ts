@@ -24,8 +24,8 @@ const refreshMs = 1000;
 const consumersRefreshMs = 5000;
 const consumersTimeoutMs = 3000;
 
-/** Takes the place of a result that is late. The result still follows. */
-export const overdue = Symbol('overdue');
+/** Takes the place of a result that is late. The result still follows, and is never a string. */
+export const overdue = 'overdue';
 
 type Results<Result> = AsyncIterable<Result | typeof overdue>;
 

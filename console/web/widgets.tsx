@@ -94,9 +94,12 @@ export function Scroller({ follows, page, toEnd, selected, children }: ScrollerP
   }, [page]);
   useLayoutEffect(() => {
     const row = element.current?.querySelector('tr[aria-current=true]');
-    if (!row) return;
-    element.current?.closest('.panes')?.scrollIntoView({ block: 'nearest' });
-    row.scrollIntoView({ block: 'nearest' });
+    if (!element.current || !row) return undefined;
+    element.current.closest('.panes')?.scrollIntoView({ block: 'nearest' });
+    // The list shrinks when the cards around it have loaded. An observer also reports the first size.
+    const observer = new ResizeObserver(() => row.scrollIntoView({ block: 'nearest' }));
+    observer.observe(element.current);
+    return () => observer.disconnect();
   }, [page, selected]);
   useLayoutEffect(() => {
     isAtEnd.current = true;

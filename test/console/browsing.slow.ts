@@ -125,6 +125,7 @@ async function typingIsKept(t: Test, { app, screens }: Site): Promise<void> {
   for (const view of ['streams', 'queues', 'locks', 'keys']) {
     await screens.visit(view, async (page) => {
       const field = page.getByLabel('Search by prefix');
+      await field.waitFor();
       await page.evaluate(delayAddressChanges);
       await field.pressSequentially('session/');
       await until('a new address', () => page.evaluate<boolean>('heldChanges > 0'));
@@ -246,9 +247,9 @@ async function newerBecomesAvailable(t: Test, { app, screens }: Site): Promise<v
   await screens.untilText('No entries in this range');
   await growing.append('entry 0');
   await screens.untilText('entry 0');
-  for (const [index, action] of ['Oldest', 'Pause'].entries()) {
-    await screens.visit('log?name=growing', async (page) => {
-      await link(page, action).click();
+  for (const [index, position] of ['&from=0', ''].entries()) {
+    await screens.visit(`log?name=growing${position}`, async (page) => {
+      if (position === '') await link(page, 'Pause').click();
       await link(page, 'Follow').waitFor();
       await page.getByText(`entry ${index}`).waitFor();
       await disabled(page, 'Newer').waitFor();
@@ -301,6 +302,8 @@ async function entriesAreInView(t: Test, { app, screens }: Site): Promise<void> 
   });
   for (const position of ['&from=0', `&before=${offsets[170]}`, '', '&find=entry']) {
     await screens.visit(`log?name=listed${position}&entry=${offsets[80]}`, async (page) => {
+      if (position === '&from=0') await page.reload();
+      await page.getByText('Commit offset').waitFor();
       await untilInView(page.locator('aside pre', { hasText: 'entry 80' }));
       await untilInView(page.locator('tr[aria-current=true] .preview', { hasText: 'entry 80' }));
     });

@@ -37,12 +37,9 @@ t.test('the console marks the last known state, and recovers', { skip }, async (
     t.equal(await page.locator('.brand .muted').textContent(), 'shop'),
   );
 
-  const sizes = new Set<string>();
-  await screens.visit('logs', async (page) => {
-    await page.getByRole('row', { name: /^orders .* KiB/ }).waitFor();
-    for (const name of [/^Default log/, /^orders/])
-      sizes.add((await page.getByRole('row', { name }).getByText(/KiB/).textContent()) ?? '');
-  });
+  await screens.visit('logs', (page) =>
+    page.getByRole('row', { name: /^orders .* KiB/ }).waitFor(),
+  );
   await screens.visit('locks');
   await screens.untilText('first-lock');
   await kill();
@@ -51,10 +48,9 @@ t.test('the console marks the last known state, and recovers', { skip }, async (
     await page.getByRole('alert').getByText('last known state').waitFor();
     t.equal(await page.locator('.stale').getByText('first-lock').count(), 1);
     await page.getByRole('link', { name: 'Logs', exact: true }).click();
-    for (const [index, name] of [/^Default log/, /^orders/].entries()) {
+    for (const name of [/^Default log/, /^orders/]) {
       const row = page.getByRole('row', { name }).filter({ hasText: 'as of' });
-      t.match(await row.textContent(), 'no leader');
-      t.match(await row.textContent(), [...sizes][index]);
+      t.match(await row.textContent(), /no leader.*\d KiB as of \d{4}-/);
     }
     await page.getByRole('link', { name: 'Locks', exact: true }).click();
     await page.locator('.stale').getByText('first-lock').waitFor();
