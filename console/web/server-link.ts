@@ -9,11 +9,18 @@ import type {
   ToServer,
   Welcome,
 } from '../backend/console-messages.js';
-import { heartbeatMs } from '../backend/console-messages.js';
+import { heartbeatMs, overdueMs } from '../backend/console-messages.js';
 
 const retryMs = 1000;
 const missedHeartbeatsMax = 10;
 const tokenKey = 'loglog.token';
+
+const overdueFailure: Failure = {
+  code: 'DEADLINE',
+  message: `the cluster has not answered within ${overdueMs / 1000} s`,
+  isTemporary: true,
+  isMissing: false,
+};
 
 export interface LinkState {
   readonly phase: 'connecting' | 'connected' | 'disconnected' | 'unauthenticated';
@@ -31,7 +38,10 @@ interface Subscription {
 class ServerLink {
   state: LinkState = { phase: 'connecting' };
   onChange: (state: LinkState) => void = () => undefined;
+  /** The latest value of each kind of query, with its input as `key`. It outlives the view. */
+  readonly lastValues = new Map<QueryName, { readonly key: string; readonly value: unknown }>();
   readonly #subscriptions = new Map<number, Subscription>();
+  #outdatedCount = 0;
   #socket: WebSocket | undefined;
   #timer: number | undefined;
   #lastId = 0;
@@ -40,10 +50,27 @@ class ServerLink {
     return sessionStorage.getItem(tokenKey) ?? undefined;
   }
 
+  /** Whether the page shows a result that cannot be refreshed at the moment. */
+  get isOutdated(): boolean {
+    return this.#outdatedCount > 0;
+  }
+
+  /** Returns the function that removes the mark. */
+  markOutdated(): () => void {
+    const count = (change: number): void => {
+      this.#outdatedCount += change;
+      // The caller may be in the middle of rendering.
+      queueMicrotask(() => this.onChange(this.state));
+    };
+    count(1);
+    return () => count(-1);
+  }
+
   /** The token is kept for this tab only, and is never part of a URL. */
   authenticate(token: string | undefined): void {
     if (token === undefined) sessionStorage.removeItem(tokenKey);
     else sessionStorage.setItem(tokenKey, token);
+    this.lastValues.clear();
     this.#enter({ phase: 'connecting' });
     this.connect();
   }
@@ -83,7 +110,11 @@ class ServerLink {
         break;
       case 'failed':
         this.#subscriptions.get(message.id)?.onFailure(message.failure);
-        if (message.failure.isTemporary) setTimeout(() => this.#open(message.id), retryMs);
+        if (message.failure.isTemporary || message.failure.isMissing)
+          setTimeout(() => this.#open(message.id), retryMs);
+        break;
+      case 'overdue':
+        this.#subscriptions.get(message.id)?.onFailure(overdueFailure);
         break;
       case 'refused':
         if (message.failure.code !== 'UNAUTHENTICATED')
@@ -135,25 +166,48 @@ export interface Loading<Value> {
   readonly failure?: Failure;
 }
 
-/** Combines the results of a query. The previous value remains while a changed input is loading. */
+/** An outage does not invalidate what the page knows. A refusal does. */
+function isOutage({ isTemporary, code }: Failure): boolean {
+  return isTemporary && code !== 'RESOURCE_EXHAUSTED';
+}
+
+/**
+ * Combines the results of a query. The previous value remains while a changed input is loading. During an outage, the value
+ * is the last known one for the input, and the page is marked. A change of `revision` repeats the query.
+ */
 export function useResults<Name extends QueryName, Value>(
   name: Name,
   input: InputOf<Name> | undefined,
   combine: (result: ResultOf<Name>, previous: Value | undefined) => Value,
+  revision?: string,
 ): Loading<Value> {
   const [state, setState] = useState<Loading<Value>>({});
-  useEffect(
-    () =>
-      input &&
-      link.subscribe({
-        name,
-        input,
-        onResult: (result: ResultOf<Name>) =>
-          setState(({ value }) => ({ value: combine(result, value) })),
-        onFailure: (failure) => setState({ failure }),
-      }),
-    [name, JSON.stringify(input)],
-  );
+  const key = JSON.stringify(input);
+  useEffect(() => {
+    if (input === undefined) return undefined;
+    const lastKnown = (): Value | undefined => {
+      const known = link.lastValues.get(name);
+      return known?.key === key ? (known.value as Value) : undefined;
+    };
+    if (link.state.phase !== 'connected') setState({ value: lastKnown() });
+    return link.subscribe({
+      name,
+      input,
+      onResult: (result: ResultOf<Name>) =>
+        setState((previous) => {
+          const value = combine(result, previous.value);
+          link.lastValues.set(name, { key, value });
+          return { value };
+        }),
+      onFailure(failure) {
+        if (!isOutage(failure)) link.lastValues.delete(name);
+        setState({ failure, value: lastKnown() });
+      },
+    });
+  }, [name, key, revision]);
+  const isOutdated =
+    input !== undefined && state.failure !== undefined && state.value !== undefined;
+  useEffect(() => (isOutdated ? link.markOutdated() : undefined), [isOutdated]);
   return state;
 }
 
