@@ -56,7 +56,7 @@ t.test('bootstrap with TLS, change the members, and use named logs', async (t) =
   await follow('named-logs.md: Scale out', /the logs are balanced/);
   t.match(await follow('named-logs.md: Move a log'), 'log orders is on n2, n3, n4');
 
-  const [backUp, upgrade] = codeIn('upgrades.md: Upgrades', 2);
+  const [backUp, upgrade] = codeIn('upgrades.md: Stop, install and start', 2);
   t.match(await shell.retry(backUp), 'before-upgrade/logs/orders');
   t.match(await shell.retry(upgrade), 'was already complete');
   t.match(await follow('backup-and-recovery.md: Back up'), 'backup-orders/logs/orders');
