@@ -18,7 +18,7 @@ t.test(
   { skip },
   async (t) => {
     const [, commands = ''] = codeIn('README.md: LogLog', 2);
-    const [program = '', launches = ''] = codeIn('README.md: In your application', 3);
+    const [program = '', launches = ''] = codeIn('README.md: In your application', 2);
     const [embedded = '', remote = ''] = launches.split('\n');
     const clone = await temporaryDirectory(t);
     await copyFile(join(repositoryRoot, 'package.json'), join(clone, 'package.json'));
