@@ -73,7 +73,7 @@ t.test('close lets the handler finish with the rest of the instance', async (t) 
 
 t.test('the standby of the guide ends at SIGTERM, and another one takes over', async (t) => {
   const project = await createProject(t);
-  await writeRecipe('Standby processes', project, 'docs/guide/locks.md');
+  await writeRecipe('Standby processes', project, 'docs/guide/keys.md');
   const start = async (state: string): Promise<HostProcess> => {
     const replica = new HostProcess(t, project, [process.execPath, 'standby.mjs']);
     await until(state, () => replica.output.includes(state));

@@ -1,6 +1,6 @@
 /**
  * The entry `@loglog/loglog/stores`: stores for other libraries, on top of `keys`. Their types are structural, so they
- * compile without those libraries. See docs/guide/stores.md.
+ * compile without those libraries. See docs/guide/replace-redis.md.
  */
 import { internal } from '../../../client/internal.js';
 import type { Clock } from '../../../common/clock.js';

@@ -1,4 +1,4 @@
-/** The recipes of docs/guide/running.md, jobs.md and processes.md, from the packed package. third-party/pm2/pm2.slow.ts runs that for PM2. */
+/** The recipes of docs/guide/running.md and replace-redis.md, from the packed package. third-party/pm2/pm2.slow.ts runs that for PM2. */
 import { spawnSync } from 'node:child_process';
 import { mkdir, readFile, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -10,12 +10,12 @@ import { installPacked } from '../../support/installed-package.js';
 import { freePorts, HostProcess, until, writeRecipe } from '../../support/host-process.js';
 import { readText, repositoryRoot } from '../../project/repository.js';
 
-const [running, guide] = ['docs/guide/running.md', 'docs/guide/processes.md'];
+const guide = 'docs/guide/running.md';
 const { directory } = await installPacked(t);
 await symlink(join(repositoryRoot, 'node_modules/bullmq'), join(directory, 'node_modules/bullmq'));
 for (const heading of ['A web server and a worker', 'Scripts'])
-  await writeRecipe(heading, directory, running);
-await writeRecipe('Sandboxed processors', directory, 'docs/guide/jobs.md');
+  await writeRecipe(heading, directory, guide);
+await writeRecipe('Sandboxed processors', directory, 'docs/guide/replace-redis.md');
 const [port] = await freePorts(1);
 const cli = 'node_modules/@loglog/loglog/dist/cli/main.js';
 
@@ -45,7 +45,7 @@ t.test('a web server, a worker, a script and the command line', async (t) => {
   t.equal(await run(t, ['seed.mjs']), '');
   await until('the worker', () => /tea[^]*seeded/.test(worker.output));
 
-  const commands = [...readText(running).matchAll(/^loglog (.*)$/gm)].map(([, line = '']) => [
+  const commands = [...readText(guide).matchAll(/^loglog (.*)$/gm)].map(([, line = '']) => [
     cli,
     ...line.split(' '),
   ]);

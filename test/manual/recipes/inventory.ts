@@ -96,7 +96,7 @@ export const uses: Readonly<Record<string, Recipe['use']>> = {
   'containers.md: app.mjs': excluded(
     'has a fixed port; manual/runbooks/containers.slow.ts runs it',
   ),
-  'embedding.md: Events and failures': fragment,
+  'running.md: Events and failures': fragment,
   'frameworks.md: app/v1/stream/[[...path]]/route.js': excluded('needs Next.js'),
   'frameworks.md: instrumentation.js': excluded('needs Next.js'),
   'frameworks.md: src/streams.js': {
@@ -116,19 +116,19 @@ export const uses: Readonly<Record<string, Recipe['use']>> = {
   'recipes.md: relay.mjs': excluded(
     'needs PostgreSQL; third-party/libraries/outbox.slow.ts runs it',
   ),
-  'jobs.md: report.mjs': excluded('runs as a part of main.mjs'),
-  'jobs.md: main.mjs': { kind: 'script', output: '1\n' },
+  'replace-redis.md: report.mjs': excluded('runs as a part of main.mjs'),
+  'replace-redis.md: main.mjs': { kind: 'script', output: '1\n' },
   'keys.md: Watch': {
     kind: 'script',
     output: 'flag/sale true\nflag/sale undefined\n',
     outputIfWatchEnds: 'flag/sale true\n',
   },
-  'socket-io.md: Socket.IO': { kind: 'server', ask: connectAndLeave, answer: /^connected$/ },
-  'stores.md: sessions.mjs': page(/^200 visit 1\n$/),
-  'stores.md: rate-limit.mjs': page(/^200 hello\n$/),
-  'stores.md: throttler.mts': page(/^200 hello\n$/),
-  'stores.md: cache.mjs': { kind: 'script', output: '1.08\n' },
-  'locks.md: standby.mjs': excluded('needs a second process; embed/consumers.slow.ts runs it'),
+  'replace-redis.md: Socket.IO': { kind: 'server', ask: connectAndLeave, answer: /^connected$/ },
+  'replace-redis.md: sessions.mjs': page(/^200 visit 1\n$/),
+  'replace-redis.md: rate-limit.mjs': page(/^200 hello\n$/),
+  'replace-redis.md: throttler.mts': page(/^200 hello\n$/),
+  'replace-redis.md: cache.mjs': { kind: 'script', output: '1.08\n' },
+  'keys.md: standby.mjs': excluded('needs a second process; embed/consumers.slow.ts runs it'),
   'log.md: deposit.mjs': { kind: 'script', output: '' },
   'log.md: balances.mjs': excluded(
     'needs the events of deposit.mjs; manual/tutorial.slow.ts runs both',
@@ -155,6 +155,7 @@ export const uses: Readonly<Record<string, Recipe['use']>> = {
     listens: true,
   },
   'three-nodes.md: billing.mjs': { kind: 'worker', verb: 'billed', status: 0, isClient: true },
+  'running.md: billing.mjs': { kind: 'worker', verb: 'billed', status: 0, isClient: true },
 };
 
 /** `Machine.open` and `Streams.open` are other functions. */

@@ -88,7 +88,7 @@ t.test('streams over HTTP, with curl', async (t) => {
   shell.prelude = 'curl() { command curl --silent --show-error "$@"; }';
   for (const [section, expected] of [
     ['streams.md: HTTP streams', /^hello [^]*^data: ?hello /m],
-    ['streams.md: Read from the end', /^\[4,5\]\[2,3\][^]*^data: ?\[4,5\]/m],
+    ['streams.md: Read from the end over HTTP', /^\[4,5\]\[2,3\][^]*^data: ?\[4,5\]/m],
   ] as const) {
     const curl = shell.start(codeIn(section, 1).join());
     await until(section, () => curl.output.includes('upToDate'));

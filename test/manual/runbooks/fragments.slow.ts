@@ -53,12 +53,9 @@ async function run(t: Test, ...parts: string[]): Promise<[number | string, strin
 t.test('streams and consumer groups', async (t) => {
   const tea = "[ { item: 'tea' } ]\n";
   const steps: readonly (readonly [code: string, output: string])[] = [
-    [
-      `${fragment('streams-in-applications.md: Process appends in the background')}await handled();`,
-      tea,
-    ],
-    [fragment('streams-in-applications.md: Consumers'), tea],
-    [fragment('streams-in-applications.md: Consumers'), ''],
+    [`${fragment('streams.md: Process appends in the background')}await handled();`, tea],
+    [fragment('streams.md: Consumers'), tea],
+    [fragment('streams.md: Consumers'), ''],
     [
       `${untilHandled(fragment('background-work.md: Exactly-once effects'))}await print('invoices/orders');`,
       tea,
@@ -93,12 +90,7 @@ t.test('the official client of streams', async (t) => {
 
 t.test('a failure of the node ends the process', async (t) => {
   const loss = "(await import('node:fs')).renameSync('loglog-data', 'moved'); await pause(60_000);";
-  const [status, output] = await run(
-    t,
-    imports,
-    fragment('embedding.md: Events and failures'),
-    loss,
-  );
+  const [status, output] = await run(t, imports, fragment('running.md: Events and failures'), loss);
   t.equal(status, 1);
   t.match(output, "code: 'DISK_FAILED'");
 });
@@ -108,7 +100,10 @@ t.test('finished jobs are removed, and a signal handler adds a job', async (t) =
   const signal = `
     emails.on('waiting', ({ name }) => console.log(name));
     process.kill(process.pid, 'SIGTERM');`;
-  const [clean, handler] = [fragment('jobs.md: A full disk'), fragment('jobs.md: Shutdown')];
+  const [clean, handler] = [
+    fragment('replace-redis.md: A full disk'),
+    fragment('replace-redis.md: Shutdown'),
+  ];
   t.strictSame(await run(t, withJobs, clean, count, handler, signal), [0, '0\ngoodbye\n']);
 });
 
