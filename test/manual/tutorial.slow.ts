@@ -1,5 +1,5 @@
 /**
- * Follows docs/guide/tutorial.md, log.md and three-nodes.md with the packed package, each in one shell and one browser tab. A `js` or `html` block is
+ * Follows docs/guide/tutorial.md, log.md and the failover in three-hosts.md with the packed package, each in one shell and one browser tab. A `js` or `html` block is
  * a file, a `console` block has commands with their output, and a `text` block is the list that the browser shows.
  */
 import { spawn } from 'node:child_process';
@@ -103,9 +103,12 @@ async function checkTab(t: Test, tab: Page, prose: string, shown: string): Promi
   t.equal(await list(), shown, 'the browser');
 }
 
-async function follow(t: Test, name: string, ...packages: string[]): Promise<void> {
+/** Follows the page from the section `start` to its end. */
+async function follow(t: Test, name: string, start: string, ...packages: string[]): Promise<void> {
   const { directory } = await installPacked(t, ...packages);
-  const page = await withFreePorts(readText(`docs/guide/${name}`));
+  const [, steps] = readText(`docs/guide/${name}`).split(`\n## ${start}\n`);
+  if (steps === undefined) throw new Error(`${name} has no section '${start}'`);
+  const page = await withFreePorts(steps);
   const hasTab = !withoutBrowser && page.includes('```text');
   const tab = hasTab ? await (await launchBrowser(t)).newPage() : undefined;
   const terminal = new Terminal(directory);
@@ -128,9 +131,9 @@ async function follow(t: Test, name: string, ...packages: string[]): Promise<voi
 }
 
 t.test('every step of the tutorial has the result shown', (t) =>
-  follow(t, 'tutorial.md', 'bullmq@6'),
+  follow(t, 'tutorial.md', 'Create a project', 'bullmq@6'),
 );
-t.test('so has every step of the guide to the log', (t) => follow(t, 'log.md'));
-t.test('so has every step of the tutorial with three nodes', { skip: atQuickSize }, (t) =>
-  follow(t, 'three-nodes.md'),
+t.test('so has every step of the guide to the log', (t) => follow(t, 'log.md', 'Append events'));
+t.test('so has every step of the failover on one machine', { skip: atQuickSize }, (t) =>
+  follow(t, 'three-hosts.md', 'Try a failover on one machine'),
 );

@@ -93,7 +93,7 @@ const temporary = excluded('a temporary instance handles no signals and shares n
 export const uses: Readonly<Record<string, Recipe['use']>> = {
   'background-work.md: app/api/chat/route.js': excluded('needs Next.js'),
   'background-work.md: app/api/chat/[id]/stream/route.js': excluded('needs Next.js'),
-  'containers.md: app.mjs': excluded(
+  'three-hosts.md: app.mjs': excluded(
     'has a fixed port; manual/runbooks/containers.slow.ts runs it',
   ),
   'running.md: Events and failures': fragment,
@@ -148,13 +148,13 @@ export const uses: Readonly<Record<string, Recipe['use']>> = {
   'tutorial.md: worker.mjs': excluded(
     'needs the jobs of app.mjs; manual/tutorial.slow.ts runs both',
   ),
-  'three-nodes.md: app.mjs': {
+  'three-hosts.md: shop.mjs': {
     kind: 'server',
     ask: http('POST', '/v1/stream/orders', '1'),
     answer: /^204 $/,
     listens: true,
   },
-  'three-nodes.md: billing.mjs': { kind: 'worker', verb: 'billed', status: 0, isClient: true },
+
   'running.md: billing.mjs': { kind: 'worker', verb: 'billed', status: 0, isClient: true },
 };
 

@@ -20,7 +20,7 @@ export interface ContainerSpec {
 
 const dockerfiles = {
   serve: readText('deploy/Dockerfile'),
-  app: /^```dockerfile\n([^`]+)/m.exec(readText('docs/guide/containers.md'))?.[1] ?? '',
+  app: /^```dockerfile\n([^`]+)/m.exec(readText('docs/guide/three-hosts.md'))?.[1] ?? '',
 };
 
 /** The last stage of the Dockerfile of `loglog`, or else of the guide's application. */

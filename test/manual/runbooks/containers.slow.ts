@@ -1,4 +1,4 @@
-/** The Compose files and StatefulSets in deploy/, with the application of docs/guide/containers.md. */
+/** The Compose files and StatefulSets in deploy/, with the application of docs/guide/three-hosts.md. */
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -25,7 +25,7 @@ const replicas = composeServices('compose-app.yaml', secret);
 const [firstReplica] = replicas as [ContainerSpec];
 
 /** The commands that the guide runs in a container. */
-const [status = [], health = []] = codeIn('containers.md: Docker Compose', 2).map((block) =>
+const [status = [], health = []] = codeIn('three-hosts.md: Docker Compose', 2).map((block) =>
   /compose exec \S+ ([\w ]+)/.exec(block)?.[1]?.split(' '),
 );
 
@@ -176,7 +176,7 @@ t.test('Kubernetes: an application starts on IPv6, and is redeployed', options, 
 
 t.test('Compose: three nodes serve an application that is their client', options, (t) =>
   ContainerSite.during(t, {}, async (site) => {
-    const [variable = ''] = codeIn('containers.md: When the application should be a client', 1);
+    const [variable = ''] = codeIn('three-hosts.md: When the application should be a client', 1);
     const [name = '', value = ''] = variable.trim().split('=');
     const { PATH = '' } = firstReplica.variables;
     const variables = { PATH, LOGLOG_SECRET: secret, [name]: value };

@@ -54,7 +54,7 @@ export class ContainerSite {
       await mkdir(path, { recursive: true });
     await symlink('/loglog', join(modules, '@loglog/loglog'));
     await symlink('/loglog/dist/cli/main.js', join(modules, '.bin/loglog'));
-    await writeRecipe('The image', join(directory, 'image/app'), 'docs/guide/containers.md');
+    await writeRecipe('The image', join(directory, 'image/app'), 'docs/guide/three-hosts.md');
     await Network.during(async (network) => {
       const site = new ContainerSite(t, directory, network, options);
       try {
