@@ -25,7 +25,7 @@ const lost = {
 };
 
 const manualRevert = /^ *(test -d \/mnt\/copy.*)$/m.exec(
-  readText('docs/operations/backup-and-recovery.md'),
+  readText('docs/operations/disasters.md'),
 )?.[1];
 
 /** Each replaces `data` with the contents of `copy`. */

@@ -59,9 +59,9 @@ t.test('bootstrap with TLS, change the members, and use named logs', async (t) =
   const [backUp, upgrade] = codeIn('upgrades.md: Stop, install and start', 2);
   t.match(await shell.retry(backUp), 'before-upgrade/logs/orders');
   t.match(await shell.retry(upgrade), 'was already complete');
-  t.match(await follow('backup-and-recovery.md: Back up'), 'backup-orders/logs/orders');
+  t.match(await follow('backup.md: Back up a cluster'), 'backup-orders/logs/orders');
   await shell.run('loglog append exported');
-  await shell.run(codeIn('backup-and-recovery.md: Export and import', 1)[0]);
+  await shell.run(codeIn('backup.md: Export and import', 1)[0]);
   t.equal(await shell.run('loglog cat --frame line'), 'exported\nexported\n');
 });
 

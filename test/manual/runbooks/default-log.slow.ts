@@ -1,4 +1,4 @@
-/** "Restore only the default log" and "Restore one log" in docs/operations/backup-and-recovery.md, from a backup that predates the shards. */
+/** "Restore only the default log" and "Restore one log" in docs/operations/backup.md, from a backup that predates the shards. */
 import t from 'tap';
 import { connect } from '../../../index.js';
 import { until } from '../../support/embedded-cluster.js';
@@ -21,7 +21,7 @@ t.test('adoption restores the routes of sharded streams', async (t) => {
   const paths = ['app/chats/1/a', 'jobs/1'];
   for (const path of paths) await until(path, async () => (await create(path, path)).ok);
 
-  const restore = new Procedure(t, site, 'backup-and-recovery.md: Restore only the default log');
+  const restore = new Procedure(t, site, 'backup.md: Restore only the default log');
   restore.values.set('--replace', '--replace --timeout 2m').set('list chats/', 'list app/chats/');
   await restore.run(1);
   await site.stop(...site.ids);

@@ -18,7 +18,7 @@ t.test('named logs', async (t) => {
     await deletion.run(2);
     t.notMatch(await deletion.run(3), /^orders /m);
 
-    const restore = new Procedure(t, site, 'backup-and-recovery.md: Restore one log');
+    const restore = new Procedure(t, site, 'backup.md: Restore one log');
     await site.stop('n1');
     await restore.run(1);
     await site.start('n1');
@@ -28,11 +28,7 @@ t.test('named logs', async (t) => {
   });
 
   await t.test('recover a log', async (t) => {
-    const recovery = new Procedure(
-      t,
-      site,
-      'backup-and-recovery.md: Recover one log from quorum loss',
-    );
+    const recovery = new Procedure(t, site, 'disasters.md: Recover one log from quorum loss');
     await site.stop('n1', 'n2');
     t.match(await recovery.run(1), 'n2/data');
     await recovery.run(2, 'n2');
@@ -64,7 +60,7 @@ t.test('named logs', async (t) => {
   });
 
   await t.test('restore the whole cluster', async (t) => {
-    const restore = new Procedure(t, site, 'backup-and-recovery.md: Restore the cluster');
+    const restore = new Procedure(t, site, 'backup.md: Restore the cluster');
     await site.run('rm -r backup; loglog backup backup --all');
     await restore.run(1);
     await site.killAll();
@@ -88,7 +84,7 @@ t.test('the archive', async (t) => {
   await site.retry("loglog status | grep 'lag 0 bytes' | grep 'on disk from [1-9]'");
 
   await t.test('restore it', async (t) => {
-    const restore = new Procedure(t, site, 'backup-and-recovery.md: Restore the cluster');
+    const restore = new Procedure(t, site, 'backup.md: Restore the cluster');
     restore.values.set('/backup/orders', url).set('serve', `serve --archive ${url}`);
     await restore.run(1);
     await site.killAll();
@@ -101,7 +97,7 @@ t.test('the archive', async (t) => {
   });
 
   await t.test('revert to a copy, and move it', async (t) => {
-    const revert = new Procedure(t, site, 'backup-and-recovery.md: Revert all nodes to copies');
+    const revert = new Procedure(t, site, 'disasters.md: Revert all nodes to copies');
     revert.values.set('/mnt/copy', 'copy');
     await site.stop('n1');
     await site.run('cp -a n1/data copy');

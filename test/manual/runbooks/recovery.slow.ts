@@ -88,7 +88,7 @@ t.test('a majority is lost permanently', async (t) => {
 
   // As after an atomic snapshot of the file system, the directory was not closed cleanly.
   await site.killAll();
-  const recovery = new Procedure(t, site, 'backup-and-recovery.md: Recover from quorum loss');
+  const recovery = new Procedure(t, site, 'disasters.md: Recover from quorum loss');
   t.match(await recovery.run(1), 'n2/data');
   await recovery.run(2, 'n2');
   site.node('n2').flags['peers'] = `n2=${site.node('n2').peerAddress}`;

@@ -1,4 +1,4 @@
-/** "Salvage one log" in docs/operations/backup-and-recovery.md: named logs are lost, and the default log is intact. */
+/** "Salvage one log" in docs/operations/disasters.md: named logs are lost, and the default log is intact. */
 import t from 'tap';
 import { connect, Machine } from '../../../index.js';
 import { atQuickSize } from '../../support/sizes.js';
@@ -17,7 +17,7 @@ import {
   urlOf,
 } from './sharded-site.js';
 
-const title = 'backup-and-recovery.md: Salvage one log';
+const title = 'disasters.md: Salvage one log';
 const node = '--data n1/data --id n1 --cluster-name orders';
 const recover = 'loglog recover --data n1/data --id n1 --accept-loss-of orders';
 const adopt = 'loglog logs adopt --all --replace';

@@ -1,4 +1,4 @@
-/** "Salvage the stores" in docs/operations/backup-and-recovery.md, when shards are lost with the default log. */
+/** "Salvage the stores" in docs/operations/disasters.md, when shards are lost with the default log. */
 import t from 'tap';
 import type { Test } from 'tap';
 import { atQuickSize } from '../../support/sizes.js';
@@ -15,7 +15,7 @@ import {
   urlOf,
 } from './sharded-site.js';
 
-const title = 'backup-and-recovery.md: Salvage the stores';
+const title = 'disasters.md: Salvage the stores';
 const lostLog = logOfChat('chats/0');
 
 async function startAlone(site: Deployment): Promise<void> {

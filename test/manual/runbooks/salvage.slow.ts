@@ -1,4 +1,4 @@
-/** "Salvage the stores" in docs/operations/backup-and-recovery.md, after the only node has lost its log. */
+/** "Salvage the stores" in docs/operations/disasters.md, after the only node has lost its log. */
 import t from 'tap';
 import { quiet } from '../../../common/logger.js';
 import { Machine, sqliteStore } from '../../../index.js';
@@ -81,7 +81,7 @@ t.test('streams, shards, jobs and machines outlive their log', async (t) => {
   t.match(site.log('n1'), 'DATA_CORRUPT');
   t.equal(await site.run(listing), files, 'nothing has changed');
 
-  const salvage = new Procedure(t, site, 'backup-and-recovery.md: Salvage the stores');
+  const salvage = new Procedure(t, site, 'disasters.md: Salvage the stores');
   await salvage.run(1);
   await salvage.run(2);
   const mistake = await site.attempt(salvage.commands(3).replace('/jobs', '/log'));

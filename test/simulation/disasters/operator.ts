@@ -1,4 +1,4 @@
-/** The steps that the procedures in docs/operations/backup-and-recovery.md have in common. */
+/** The steps that the procedures in docs/operations/disasters.md have in common. */
 import assert from 'node:assert/strict';
 import { dirname } from 'node:path';
 import { furthestOf } from '../../../cli/commands/survey.js';

@@ -1,4 +1,4 @@
-/** Each procedure of docs/operations/backup-and-recovery.md, with the facts that the page promises to keep. */
+/** Each procedure of docs/operations/disasters.md and backup.md, with the facts that they promise to keep. */
 import assert from 'node:assert/strict';
 import { snapshotOf } from '../../../machine/snapshots/detached-snapshot.js';
 import { KeyValueStore } from '../../../machine/store/key-value-store.js';

@@ -1,7 +1,7 @@
 /**
  * A node's directory is put back from an older copy. Where the nodes that have heard more of it run
  * on and are in reach, it must come back as another incarnation; elsewhere nobody could tell
- * (docs/operations/backup-and-recovery.md), so nothing else happens meanwhile.
+ * (docs/operations/disasters.md), so nothing else happens meanwhile.
  */
 import { cp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
