@@ -20,7 +20,7 @@ function notice(title: string, runbook: string): FindingKind {
 
 const diskFull = 'troubleshooting.md#disk-full';
 const failedReplica = 'troubleshooting.md#failed-replica-of-a-named-log';
-const machineLog = 'named-logs.md#the-reserved-log';
+const machineLog = 'membership.md#the-reserved-log';
 const nonVoter = 'troubleshooting.md#host-does-not-vote';
 const consumers = 'troubleshooting.md#stuck-consumer';
 const groups = 'troubleshooting.md#consumer-group-behind';
@@ -30,7 +30,7 @@ const certificates = 'security.md#certificate-renewal';
 const heldSpace = 'retention.md#what-holds-space-back';
 const spareSpace = 'monitoring.md#disk-space';
 const status = 'monitoring.md#status-and-logs';
-const oneZone = 'zones.md#logs-that-depend-on-one-zone';
+const oneZone = 'membership.md#logs-that-depend-on-one-zone';
 
 /** In the order in which the console shows them. */
 export const findingKinds = {
@@ -48,7 +48,7 @@ export const findingKinds = {
   certificateExpired: problem('Certificate expired', certificates),
   replicaFailed: problem('Replica failed', failedReplica),
   unregistered: problem('Replica is unregistered', failedReplica),
-  shardUnavailable: problem('Shard unavailable', 'named-logs.md#sharded-streams'),
+  shardUnavailable: problem('Shard unavailable', 'membership.md#sharded-streams'),
   consumerFailing: problem('Consumer keeps failing', consumers),
   consumerMissed: problem('Consumer has missed entries', consumers),
   groupParked: problem('Consumer group has parked streams', groups),
@@ -56,7 +56,7 @@ export const findingKinds = {
   archiveFails: problem('Archiving fails', archive),
   archiveStarting: problem('Archive not checked yet', archive),
   retentionDiffers: problem('Retention settings differ', 'retention.md#automatic-retention'),
-  noZone: problem('Node has no zone', 'zones.md#assign-zones'),
+  noZone: problem('Node has no zone', 'membership.md#assign-zones'),
   oneZone: problem('Quorum depends on one zone', oneZone),
   spaceHeld: problem('Disk space is not being reclaimed', heldSpace),
   checkFailed: problem('A check has failed', status),

@@ -47,16 +47,16 @@ t.test('inspect, repair, back up and restore', async (t) => {
   );
   await until('the failure', async () => (await mail.getFailedCount()) === 1);
   await worker.close();
-  for (const block of codeIn('inspect.md: Retry a failed job', 2)) await enter(block);
+  for (const block of codeIn('monitoring.md: Retry a failed job', 2)) await enter(block);
 
   await keys.set('session/Vq3kX0', { value: { user: 'ada' } });
   await keys.set('session/other', { value: { user: 'bob' } });
-  await enter(codeIn('inspect.md: Log a user out', 1)[0]);
+  await enter(codeIn('monitoring.md: Log a user out', 1)[0]);
 
   const released = deferred<void>();
   const requests = [1, 2].map(() => locks.request('migrate', () => released.promise));
   await shell.retry('loglog locks', /waiter/);
-  await enter(codeIn('inspect.md: Find the holder of a lock', 1)[0]);
+  await enter(codeIn('monitoring.md: Find the holder of a lock', 1)[0]);
   released.resolve();
   await Promise.all(requests);
 

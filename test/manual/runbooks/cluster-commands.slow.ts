@@ -27,7 +27,10 @@ t.test('bootstrap with TLS, change the members, and use named logs', async (t) =
       .join(' ');
   };
 
-  const [certificates, first = '', check = ''] = codeIn('deployment.md: Bootstrap a cluster', 3);
+  const [certificates, first = '', check = ''] = codeIn(
+    'deployment.md: Bootstrap with certificates',
+    3,
+  );
   await shell.run(`${certificates}loglog certs node n4 10.0.0.4`);
   for (const n of [1, 2, 3]) {
     const own = first.replace(/(--id |certs\/)n1/g, `$1n${n}`);
@@ -48,13 +51,13 @@ t.test('bootstrap with TLS, change the members, and use named logs', async (t) =
   await follow('membership.md: Resize the cluster');
   t.equal(await members(), 'n1 n2 n3');
 
-  t.match(await shell.run(codeIn('named-logs.md: Create and use a log', 1)[0]), '\norder 17\n');
+  t.match(await shell.run(codeIn('membership.md: Create and use a log', 1)[0]), '\norder 17\n');
   t.match(await follow('retention.md: Named logs'), /retention of log orders: .*GB|GiB/);
-  const [shard = ''] = codeIn('named-logs.md: Sharded streams', 1);
+  const [shard = ''] = codeIn('membership.md: Sharded streams', 1);
   await shell.retry(shard.replace('--logs 12', '--logs 2'));
   await shell.retry(add);
-  await follow('named-logs.md: Scale out', /the logs are balanced/);
-  t.match(await follow('named-logs.md: Move a log'), 'log orders is on n2, n3, n4');
+  await follow('membership.md: Scale out', /the logs are balanced/);
+  t.match(await follow('membership.md: Move a log'), 'log orders is on n2, n3, n4');
 
   const [backUp, upgrade] = codeIn('upgrades.md: Stop, install and start', 2);
   t.match(await shell.retry(backUp), 'before-upgrade/logs/orders');

@@ -12,7 +12,7 @@ t.test('named logs', async (t) => {
   await site.run('loglog append --log orders first');
 
   await t.test('delete a log, and restore it', async (t) => {
-    const deletion = new Procedure(t, site, 'named-logs.md: Delete a log');
+    const deletion = new Procedure(t, site, 'membership.md: Delete a log');
     deletion.values.set('delete orders', 'delete orders --yes');
     await deletion.run(1);
     await deletion.run(2);
@@ -50,7 +50,7 @@ t.test('named logs', async (t) => {
   });
 
   await t.test('scale in', { skip: atQuickSize }, async (t) => {
-    const scaling = new Procedure(t, site, 'named-logs.md: Scale in');
+    const scaling = new Procedure(t, site, 'membership.md: Scale in');
     await site.add('n1', 'n4');
     await site.retry('loglog logs move orders n2,n3,n4');
     await scaling.retry(1);

@@ -1,4 +1,4 @@
-/** The procedures of docs/operations/zones.md, and the loss of each zone, with real processes. */
+/** The procedures of docs/operations/membership.md, and the loss of each zone, with real processes. */
 import t from 'tap';
 import type { NodePlan } from '../../../cli/serve/local-cluster.js';
 import { ClusterSurvey } from '../../../console/backend/cluster-overview.js';
@@ -46,13 +46,13 @@ t.test('zones are assigned to a running cluster, and its voters are spread', asy
   );
   t.equal(nodes[1]?.zone, 'rack-1');
 
-  const assigning = new Procedure(t, site, 'zones.md: Assign zones');
+  const assigning = new Procedure(t, site, 'membership.md: Assign zones');
   await assigning.run(2);
   const { status, stdout } = await site.attempt(assigning.commands(3));
   t.equal(status, 3);
   t.notMatch(stdout.toString(), 'log orders would');
   t.match(stdout.toString(), "'loglog logs drain n2' and 'loglog members voters n1,n3,n4'");
-  const spreading = new Procedure(t, site, 'zones.md: Logs that depend on one zone');
+  const spreading = new Procedure(t, site, 'membership.md: Logs that depend on one zone');
   await spreading.run(1);
   await spreading.run(2);
   await spreading.retry(3);
