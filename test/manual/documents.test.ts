@@ -130,12 +130,14 @@ function messageSource(path: string): string {
 }
 
 function documentedMessages(): string[] {
-  const rows = readText('docs/reference/log-messages.md').matchAll(/^\| `([^`]+)`/gm);
+  const [, section = ''] = readText('docs/reference/errors.md').split('\n## Log messages\n');
+  const rows = section.matchAll(/^\| `([^`]+)`/gm);
   return [...rows].map(([, message = '']) => message);
 }
 
 t.test('every documented log message exists in the source', async (t) => {
   const sources = sourceFiles().map(messageSource).join();
+  t.ok(documentedMessages().length > 0, 'there are such messages');
   t.same(
     documentedMessages().filter((message) => !sources.includes(message)),
     [],

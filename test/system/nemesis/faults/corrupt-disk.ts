@@ -6,7 +6,7 @@ import { timesLogged } from './nemesis-fault.js';
 import { onOneNode, whileDown } from './while-down.js';
 
 const cutShare = 0.3;
-/** Listed in docs/reference/log-messages.md. */
+/** Listed in docs/reference/errors.md. */
 const repairedMessage = 'repaired the log from other nodes';
 /** A scrub of the whole log; each restart of the node begins it anew. */
 const repairedMs = 120_000;
