@@ -1,4 +1,4 @@
-/** The call with which a consumer holds its cursor. loglog.proto explains the fields, and protocol.md the rules. */
+/** The call with which a consumer holds its cursor. loglog.proto explains the fields, and format.md the rules. */
 import type { ChainPoint } from './chain-point.js';
 import type { InLineage } from './lineage.js';
 

@@ -32,7 +32,7 @@ function failureOf(work: () => unknown): string {
 
 t.test('the derivation matches the test vector of the protocol', async (t) => {
   const secret = Buffer.from(Array.from({ length: 32 }, (_, index) => index));
-  const page = readText('docs/internals/protocol.md');
+  const page = readText('docs/internals/format.md');
   const documented = (name: string) =>
     new RegExp(`^\\| ${name} .*\`(\\w+)\` +\\|$`, 'm').exec(page)?.[1];
   t.equal(fingerprintOf(secret), documented('Fingerprint'));

@@ -103,7 +103,7 @@ t.test('the exported limits are documented with their values', async (t) => {
 });
 
 t.test('every call and every message between nodes is documented', async (t) => {
-  const protocol = readText('docs/internals/protocol.md');
+  const protocol = readText('docs/internals/format.md');
   const calls = readText('proto/loglog/v1/loglog.proto').matchAll(/^  rpc (?<name>\w+)/gm);
   const messages = readText('proto/loglog/peer/v1/peer.proto').matchAll(
     /^    (?<name>[A-Z]\w+) \w+ = \d+;/gm,

@@ -33,7 +33,7 @@ t.test('the packed package installs, and the examples in the documents run with 
     'dist/index.d.ts',
     'dist/cli/main.js',
     'dist/proto/loglog/v1/loglog.proto',
-    'docs/internals/protocol.md',
+    'docs/internals/format.md',
   ]) {
     t.ok(paths.includes(needed), `${needed} is packed`);
   }
