@@ -1,4 +1,4 @@
-# Three replicas of an application that calls `open`, each with an embedded node. See docs/guide/three-hosts.md.
+# Three replicas of an application that calls `open`, each with an embedded node. See docs/guide/three-hosts.md#containers.
 # Copy this file to compose.yaml in the application's directory, and set the command and the memory to its needs.
 x-replica: &replica
   build: .

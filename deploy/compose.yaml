@@ -1,4 +1,4 @@
-# Three nodes of `loglog serve`. See docs/guide/three-hosts.md.
+# Three nodes of `loglog serve`. See docs/guide/three-hosts.md#containers.
 #   docker build --tag loglog:0.13.0 --file deploy/Dockerfile .
 #   secret=$(docker run --rm loglog:0.13.0 secret) && (umask 077; echo "LOGLOG_SECRET=$secret" >> deploy/.env)
 #   docker compose --file deploy/compose.yaml up --wait

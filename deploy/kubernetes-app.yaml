@@ -1,4 +1,4 @@
-# Three replicas of an application that calls `open`, each with an embedded node. See docs/guide/three-hosts.md.
+# Three replicas of an application that calls `open`, each with an embedded node. See docs/guide/three-hosts.md#containers.
 # Set the image, the command, the port, the storage and the resources to its needs.
 ---
 apiVersion: v1
@@ -53,7 +53,7 @@ spec:
   # `open` waits until all nodes have found each other, so no pod can wait for the one before it.
   podManagementPolicy: Parallel
   # A rolling update would stop a second pod while one is not ready, and the disruption budget does not apply to it.
-  # After a change, delete the pods one at a time; see docs/guide/three-hosts.md.
+  # After a change, delete the pods one at a time; see docs/guide/three-hosts.md#containers.
   updateStrategy: { type: OnDelete }
   template:
     metadata:

@@ -1,4 +1,4 @@
-/** The messages and limits of `RelayStream`, which multiplexes relayed calls (docs/internals/format.md). */
+/** The messages and limits of `RelayStream`, which multiplexes relayed calls (docs/internals/format.md#relayed-calls). */
 import type * as Wire from './messages.js';
 import type { Sparse } from './wire.js';
 

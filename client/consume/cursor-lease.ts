@@ -1,4 +1,4 @@
-/** One consumer's calls of `HoldCursor`: see docs/internals/format.md. Each is repeated until its signal is aborted. */
+/** One consumer's calls of `HoldCursor`: see docs/internals/format.md#consumers. Each is repeated until its signal is aborted. */
 import type { HoldCursorReply, HoldCursorRequest } from '../../proto/cursor-lease.js';
 import { leaseMsMax } from '../../proto/cursor-lease.js';
 import { ask } from '../calls.js';

@@ -46,7 +46,7 @@ function isPattern(bytes: Buffer): boolean {
   return [bytes, differences].some((values) => new Set(values).size <= distinctValuesMin);
 }
 
-/** Key material for one purpose. The derivation is specified in docs/internals/format.md, and can never change. */
+/** Key material for one purpose. The derivation is specified in docs/internals/format.md#certificates-from-a-secret, and can never change. */
 export function derive(secret: Buffer, purpose: 'ca' | 'fingerprint', bytes: number): Buffer {
   return Buffer.from(hkdfSync('sha256', secret, '', `loglog ${purpose} 1`, bytes));
 }

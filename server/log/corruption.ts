@@ -6,7 +6,7 @@
  * still shows the pattern, and if no batch begins further on than one group of writes can reach: a later
  * group is written only after the earlier one is durable.
  *
- * In appending mode there is no pattern, and the saved durable end decides (docs/internals/format.md).
+ * In appending mode there is no pattern, and the saved durable end decides (docs/internals/format.md#large-writes).
  */
 import { identifyAcrossCopies } from '../../proto/copies.js';
 import type { ErrorCode } from '../../proto/errors.js';

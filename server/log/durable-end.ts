@@ -1,6 +1,6 @@
 /**
  * The file `durable-end`: the offset up to which batches may have been acknowledged. It counts only while the
- * truncation record says that the log is in appending mode (docs/internals/format.md).
+ * truncation record says that the log is in appending mode (docs/internals/format.md#large-writes).
  *
  * Unlike a slot file, it saves both copies with one write. That is safe because a copy lies within one sector.
  */

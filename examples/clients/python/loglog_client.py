@@ -1,4 +1,4 @@
-"""A client for LogLog in one file: exact appends, and reads. docs/internals/format.md has the rules."""
+"""A client for LogLog in one file: exact appends, and reads. docs/internals/format.md#client-protocol has the rules."""
 
 import os
 import random

@@ -1,5 +1,5 @@
 // Package loglog is a client for LogLog in one file: exact appends, and reads.
-// docs/internals/format.md has the rules.
+// docs/internals/format.md#client-protocol has the rules.
 package loglog
 
 import (
