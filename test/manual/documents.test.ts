@@ -103,7 +103,7 @@ t.test('the exported limits are documented with their values', async (t) => {
 });
 
 t.test('every call and every message between nodes is documented', async (t) => {
-  const protocol = readText('docs/internals/protocol.md');
+  const protocol = readText('docs/internals/format.md');
   const calls = readText('proto/loglog/v1/loglog.proto').matchAll(/^  rpc (?<name>\w+)/gm);
   const messages = readText('proto/loglog/peer/v1/peer.proto').matchAll(
     /^    (?<name>[A-Z]\w+) \w+ = \d+;/gm,
@@ -130,12 +130,14 @@ function messageSource(path: string): string {
 }
 
 function documentedMessages(): string[] {
-  const rows = readText('docs/reference/log-messages.md').matchAll(/^\| `([^`]+)`/gm);
+  const [, section = ''] = readText('docs/reference/errors.md').split('\n## Log messages\n');
+  const rows = section.matchAll(/^\| `([^`]+)`/gm);
   return [...rows].map(([, message = '']) => message);
 }
 
 t.test('every documented log message exists in the source', async (t) => {
   const sources = sourceFiles().map(messageSource).join();
+  t.ok(documentedMessages().length > 0, 'there are such messages');
   t.same(
     documentedMessages().filter((message) => !sources.includes(message)),
     [],
