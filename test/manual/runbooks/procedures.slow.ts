@@ -108,9 +108,10 @@ t.test('the archive', async (t) => {
     await site.retry("loglog status | grep 'lag 0 bytes'");
     await site.stop('n1');
     await revert.run(2);
+    await revert.run(3);
     flags['archive'] = `${url}-2`;
     await site.start('n1');
-    t.match(await revert.retry(4, /archive-2: .*lag 0 bytes/), /last$/);
+    t.match(await revert.retry(5, /archive-2: .*lag 0 bytes/), /last$/);
   });
 
   await t.test('switch it off', { skip: atQuickSize }, async (t) => {
