@@ -111,7 +111,7 @@ export const logFeatures: Readonly<Record<string, Feature>> = {
       const machine = await Machine.open(client, {
         name: 'orders',
         directory: join(directory, 'state'),
-        apply: ({ command, store, offset }) => void store.set(`order/${offset}`, String(command)),
+        apply: ({ command, store, offset }) => store.set(`order/${offset}`, String(command)),
       });
       await submitAll(machine, size);
     },

@@ -1,7 +1,6 @@
 /** Keys, locks, sessions and jobs. */
 import type * as BullMq from 'bullmq';
 import { randomBytes } from 'node:crypto';
-import { promisify } from 'node:util';
 import type { LogLog } from '../../index.js';
 import type * as Jobs from '../../records/jobs/bullmq/index.js';
 import type * as Stores from '../../records/keys/stores/index.js';
@@ -41,10 +40,10 @@ async function visitSession(loglog: LogLog, { size, load }: Context): Promise<vo
     cookie: { originalMaxAge: dayMs, expires: new Date(Date.now() + remainingMs) },
     ...{ cart: orders(size) },
   });
-  await promisify(store.set.bind(store))('ada', session(dayMs / 2));
+  await store.set('ada', session(dayMs / 2));
   await repeat(200, 1, async (index) => {
-    await promisify(store.get.bind(store))('ada');
-    await promisify(store.touch.bind(store))('ada', session(dayMs / 2 + 10_000 * (index + 1)));
+    await store.get('ada');
+    await store.touch('ada', session(dayMs / 2 + 10_000 * (index + 1)));
   });
 }
 

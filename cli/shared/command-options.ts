@@ -249,7 +249,7 @@ export function invalid(message: string): LogLogError {
 const defaultCommands = new WeakMap<Command, Command>();
 
 /** Adds the subcommand that runs if none is named. Commander does not reveal which one that is. */
-export function addDefaultCommand(parent: Command, command: Command): Command {
+export function withDefault(parent: Command, command: Command): Command {
   defaultCommands.set(parent, command);
   return parent.addCommand(command, { isDefault: true });
 }

@@ -131,8 +131,8 @@ export const consumerMutations: readonly Mutation[] = [
     'manualTrim',
   ]),
   breaks(start, 'since-excludes-its-time', 'omits the entries of exactly that time', [
-    'batch.header.timeMs < timeMs',
-    'batch.header.timeMs <= timeMs',
+    'header.timeMs < timeMs',
+    'header.timeMs <= timeMs',
     'LogSearch',
   ]),
   breaks(start, 'last-counts-beyond-to', 'counts the rest of the batch at `to`', [

@@ -7,7 +7,7 @@ import { machineLogName } from '../../../proto/machine-log.js';
 import { isConsumerCursor } from '../../../proto/protective-cursors.js';
 import type { ClusterOptions, JsonOption } from '../../shared/command-options.js';
 import {
-  addDefaultCommand,
+  withDefault,
   callTimeoutMs,
   commandOnCluster,
   examples,
@@ -23,7 +23,7 @@ import { removeSubcommand, setSubcommand, showSubcommand, skipSubcommand } from 
 const namedLogTimeoutMs = 3000;
 
 export function cursorsCommand(): Command {
-  return addDefaultCommand(new Command('cursors'), listCommand())
+  return withDefault(new Command('cursors'), listCommand())
     .summary('list, inspect and repair consumers')
     .description(
       'List the cursors of consumers, and inspect or move one. Without a command, list them.',

@@ -100,7 +100,7 @@ t.test('among many logs, a fast writer is not refused while the disk has space',
   for (let i = 0; i < 23; i += 1)
     await cluster.clock.run(client.logs.create(`log-${i}`, { replicaCount: 1 }));
   await cluster.clock.pass(2000);
-  const checks = t.capture(DiskQuota.prototype, 'check', DiskQuota.prototype.check);
+  const checks = t.capture(DiskQuota.prototype, 'check', Reflect.get(DiskQuota.prototype, 'check'));
   await append(cluster, client, 100);
   const results = checks().map((call) => ('returned' in call ? call.returned : call));
   t.strictSame(new Set(results), new Set([undefined]));
