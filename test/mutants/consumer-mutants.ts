@@ -131,8 +131,8 @@ export const consumerMutations: readonly Mutation[] = [
     'manualTrim',
   ]),
   breaks(start, 'since-excludes-its-time', 'omits the entries of exactly that time', [
-    'header.timeMs < timeMs',
-    'header.timeMs <= timeMs',
+    '(header.timeMs < timeMs) low',
+    '(header.timeMs <= timeMs) low',
     'LogSearch',
   ]),
   breaks(start, 'last-counts-beyond-to', 'counts the rest of the batch at `to`', [
