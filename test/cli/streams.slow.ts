@@ -23,6 +23,27 @@ t.test('JSON lines keep their digits, and a consumer resumes', async (t) => {
   t.same(await shell.lines('streams', 'list', 'or'), [`orders\tapplication/json\t${offset}\topen`]);
 });
 
+t.test(
+  'list prints readable paths that name their streams, and no control character',
+  async (t) => {
+    const stored = ['n/%1B%C2%9B%E2%80%AE%C2%A0', 'n/%FF', 'n/a%20b%2Fc'];
+    const readable = ['n/❤️', 'n/👩‍💻', 'n/zoë'];
+    await using client = node.client();
+    await using streams = await Streams.open(client);
+    for (const path of [...stored, ...readable]) await streams.create(path);
+    const paths = (await shell.lines('streams', 'list', 'n/')).map(
+      (line) => line.split('\t')[0] ?? '',
+    );
+    t.same(paths.toSorted(), [...stored, ...readable].toSorted());
+    const listed = await shell.lines('streams', 'list', 'n/', '--json');
+    t.same(
+      listed.map((line) => JSON.parse(line).path),
+      paths.map((path) => (stored.includes(path) ? path : encodeURI(path))),
+    );
+    for (const path of paths) t.ok(await streams.delete(path), path);
+  },
+);
+
 t.test('tail follows a stream until it is closed', async (t) => {
   t.match(await shell.run(['streams', 'append', 'notes', 'a']), { status: 1, stderr: '--create' });
   await shell.lines('streams', 'append', 'notes', '--create', 'text/plain', 'a');
@@ -57,8 +78,12 @@ t.test('tail decodes the reserved log, and the default log has only entries', as
     '[streams: create orders contentType=application/json]',
   ]);
   t.notOk(decoded.includes('three'));
-  t.match(decoded.at(-1), /^\[streams: append orders.*] \[{"item":"tea"}]$/);
-  t.has((await shell.json('tail', '--log', '_machines', '-n', '1')).operations, [
+  // A comparison of the replicas can follow at any time.
+  const at = decoded.findLastIndex((line) => !line.startsWith('[streams: compare'));
+  t.match(decoded[at], /^\[streams: append orders.*] \[{"item":"tea"}]$/);
+  const entries = await shell.lines('tail', '--log', '_machines', '--json');
+  const operations = entries.flatMap((line) => JSON.parse(line).operations);
+  t.has(operations.filter(({ op }) => op !== 'compare').slice(-1), [
     { machine: 'streams', op: 'append', path: 'orders', data: btoa('[{"item":"tea"}]') },
   ]);
   t.same(await shell.lines('tail', '-n', '2'), ['two', 'three']);
