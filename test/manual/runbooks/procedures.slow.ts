@@ -98,7 +98,7 @@ t.test('the archive', async (t) => {
 
   await t.test('revert to a copy, and move it', async (t) => {
     const revert = new Procedure(t, site, 'disasters.md: Revert all nodes to copies');
-    revert.values.set('/mnt/copy', 'copy');
+    revert.values.set('/mnt/copy', 'copy').set('-of orders', '-of orders-2');
     await site.stop('n1');
     await site.run('cp -a n1/data copy');
     // The restored node was started with the flags of the manual.
