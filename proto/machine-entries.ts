@@ -51,6 +51,13 @@ export function restoredRecord(lineage: number, end: number): Buffer {
   );
 }
 
+/** The header of `restoredRecord`. No replica writes it, because its session and number are zero. */
+const restoredHeader = recordOf('streams', 0, '');
+
+export function isRestoredRecord(entry: Buffer): boolean {
+  return startsWith(entry, restoredHeader);
+}
+
 /** A record that no replica waits for. */
 function recordOf(machine: string, kind: number, payload: string): Buffer {
   const name = Buffer.from(machine);
