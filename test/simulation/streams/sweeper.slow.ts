@@ -142,11 +142,11 @@ t.test(
     await pause(1000);
     t.same(
       keys().map((key) => key.replace(/\d{16}/, 'ID')),
-      ['data/ID/=loglog/ticker', 'groups', 'outages', 'stream/__schedules/s/ticks'],
+      ['data/ID/=loglog/ticker', 'groups', 'lineages', 'outages', 'stream/__schedules/s/ticks'],
     );
     await streams.groups.delete('s');
     await pause(75_000);
-    t.same(keys(), ['groups-deleted', 'outages']);
+    t.same(keys(), ['groups-deleted', 'lineages', 'outages']);
   }),
 );
 
@@ -163,8 +163,8 @@ t.test('shards are swept too', async (t) => {
     const { store } = await cluster.clock.run(openGateway(admin.log(log), settings, {}));
     t.same(
       Array.from(store.entries(), ([key]) => key).filter((key) => !key.includes('session:')),
-      [],
-      'only the session of the gateway remains',
+      ['lineages'],
+      'only the lineages and the session of the gateway remain',
     );
   }
 });
