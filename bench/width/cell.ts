@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { freeBasePort, localHost } from '../../cli/serve/local-cluster.js';
+import { clientPorts, freeBasePort, localHost } from '../../cli/serve/local-cluster.js';
 import { urlOf } from '../servers.js';
 import type { Task } from './caller.js';
 import type { Usage } from './usage.js';
@@ -23,14 +23,14 @@ async function nodeCommandOf(cell: Cell): Promise<NodeCommand | undefined> {
   if (cell.interface === 'embedded') return undefined;
   if (cell.interface === 'attached')
     return { args: [caller, JSON.stringify({ ...cell, role: 'own' })] };
-  const port = await freeBasePort(1);
+  const [port = 0, httpPort = 0] = clientPorts(await freeBasePort(2), 2);
   const address = `${localHost}:${port}`;
   const args = [
     ...[join(cell.checkout, 'dist/cli/main.js'), 'serve', '--data', join(cell.directory, 'data')],
     ...['--id', 'n1', '--cluster-name', 'loglog', '--listen', address, '--log-level', 'error'],
-    ...['--streams', `${localHost}:${port + 1}`],
+    ...['--peers', `n1=${localHost}:${port + 1}`, '--streams', `${localHost}:${httpPort}`],
   ];
-  return { args, server: { address, url: urlOf(port + 1) } };
+  return { args, server: { address, url: urlOf(httpPort) } };
 }
 
 export async function measureCell(cell: Cell, signal: AbortSignal): Promise<Usage> {
@@ -40,9 +40,17 @@ export async function measureCell(cell: Cell, signal: AbortSignal): Promise<Usag
   const node = command && spawn(process.execPath, command.args, { env, stdio: 'pipe' });
   node?.stderr.pipe(process.stderr);
   const exited = node && once(node, 'exit');
+  // A client would wait for minutes for a node that has failed.
+  const nodeEnd = new AbortController();
+  node?.once('exit', () => nodeEnd.abort());
   const run = async (role: Task['role']): Promise<string> => {
     const task = { ...cell, role, nodeProcessId: node?.pid, server: command?.server };
-    const options = { env, signal, timeout: timeoutMs, killSignal: 'SIGKILL' } as const;
+    const options = {
+      env,
+      signal: AbortSignal.any([signal, nodeEnd.signal]),
+      timeout: timeoutMs,
+      killSignal: 'SIGKILL',
+    } as const;
     const args = [caller, JSON.stringify(task)];
     return (await promisify(execFile)(process.execPath, args, options)).stdout;
   };

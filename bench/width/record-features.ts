@@ -1,10 +1,11 @@
 /** Keys, locks, sessions and jobs. */
 import type * as BullMq from 'bullmq';
 import { randomBytes } from 'node:crypto';
+import { systemClock } from '../../common/system.js';
 import type { LogLog } from '../../index.js';
 import type * as Jobs from '../../records/jobs/bullmq/index.js';
-import type * as Stores from '../../records/keys/stores/index.js';
-import type { SessionData } from '../../records/keys/stores/sessions.js';
+import type * as KeySpaces from '../../records/keys/stores/key-space.js';
+import type * as SessionStore from '../../records/keys/stores/sessions.js';
 import type { Context, Feature } from './feature.js';
 import { checkCount, drain, order, orders, repeat } from './inputs.js';
 
@@ -34,9 +35,11 @@ function addJobs(queue: BullMq.Queue, count: number): Promise<void> {
 
 /** Each request only reads the session, and express-session then renews its expiry. */
 async function visitSession(loglog: LogLog, { size, load }: Context): Promise<void> {
-  const { createSessionStore } = await load<typeof Stores>('@loglog/loglog/stores');
-  const store = await createSessionStore(loglog);
-  const session = (remainingMs: number): SessionData => ({
+  // The public store only adds the base class of express-session, which the repository does not install.
+  const { KeySpace } = await load<typeof KeySpaces>('./dist/records/keys/stores/key-space.js');
+  const { Sessions } = await load<typeof SessionStore>('./dist/records/keys/stores/sessions.js');
+  const store = new Sessions(new KeySpace(loglog.keys, 'session/'), systemClock, dayMs);
+  const session = (remainingMs: number): SessionStore.SessionData => ({
     cookie: { originalMaxAge: dayMs, expires: new Date(Date.now() + remainingMs) },
     ...{ cart: orders(size) },
   });
