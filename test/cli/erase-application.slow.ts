@@ -7,6 +7,7 @@ import { promisify } from 'node:util';
 import type { Test } from 'tap';
 import t from 'tap';
 import { quiet } from '../../common/logger.js';
+import type { Client } from '../../index.js';
 import type { OpenOptions } from '../../index.js';
 import { open, Streams } from '../../index.js';
 import { planWithTls } from '../manual/runbooks/tls-deployment.js';
@@ -120,14 +121,20 @@ for (const isTiered of [false, true]) {
   });
 }
 
-t.test('streams that only a client runs in a named log are erased', async (t) => {
-  const { directory, loglog, erase } = await application(t);
+/** Creates and deletes a stream in the log `own`. Returns the text that it had. */
+async function deleteStreamInOwnLog(client: Client): Promise<string> {
   const text = newMarker();
-  await loglog.client.logs.create('own');
-  const streams = await Streams.open(loglog.client.log('own'));
+  await client.logs.create('own');
+  const streams = await Streams.open(client.log('own'));
   await streams.create(text, { content: { text } });
   await streams.delete(text);
   await streams.close();
+  return text;
+}
+
+t.test('streams that only a client runs in a named log are erased', async (t) => {
+  const { directory, loglog, erase } = await application(t);
+  const text = await deleteStreamInOwnLog(loglog.client);
   t.not(filesWith(directory, text).length, 0);
   t.has(await erase(), { status: 0, stderr: '' });
   t.same(filesWith(directory, text), []);
@@ -135,12 +142,7 @@ t.test('streams that only a client runs in a named log are erased', async (t) =>
 
 t.test('the files of a deleted log are named', async (t) => {
   const { directory, loglog, erase } = await application(t);
-  const text = newMarker();
-  await loglog.client.logs.create('own');
-  const streams = await Streams.open(loglog.client.log('own'));
-  await streams.create(text, { content: { text } });
-  await streams.delete(text);
-  await streams.close();
+  const text = await deleteStreamInOwnLog(loglog.client);
   await loglog.client.logs.delete('own');
   const { status, stderr } = await erase();
   t.equal(status, 6);
