@@ -5,9 +5,12 @@
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
 import type { LogInfo } from '../../proto/logs.js';
 import { allLogs } from '../../proto/logs.js';
+import { machineLogOf } from '../../proto/machine-log.js';
 import type { NodeStatus } from '../../proto/node-status.js';
+import { isConsumerCursor } from '../../proto/protective-cursors.js';
 import { closedError, Scope, sleep, untilAborted } from '../../common/call-scope.js';
 import { deletedLog, listLogs, unknownLog } from '../catalogue.js';
+import { readCursorsReply } from '../read/cursor.js';
 import { ClusterView } from './cluster-view.js';
 import { attemptMs, checkMs, inTicks } from '../timing.js';
 
@@ -137,12 +140,38 @@ export class NamedLogView extends ClusterView {
 
   /** An outdated list may lack the name or give it to a deleted log, so it is only the second choice. */
   async #resolve(): Promise<LogInfo | undefined> {
-    const current = await this.#list('leader');
+    let current = await this.#list('leader');
+    const source = current?.find(({ name }) => machineLogOf(name) === this.name);
+    if (source !== undefined && !current?.some(({ name }) => name === this.name)) {
+      if (await this.#mayBeSeparating(source)) return undefined;
+      // The migration may have ended since the first list.
+      current = await this.#list('leader');
+    }
     const log = (current ?? (await this.#list('any')))?.find(({ name }) => name === this.name);
     if (current !== undefined && log === undefined) throw unknownLog(this.name);
     if (log !== undefined && log.id === undefined)
       this.#lookupProblem = 'it is still being created';
     return log;
+  }
+
+  /** The catalogue lists a machine log only some time after the first start of the log that it is copied from. */
+  async #mayBeSeparating(source: LogInfo): Promise<boolean> {
+    const view = new NamedLogView(this.#root, source.name);
+    view.follow(source);
+    const limits = inTicks(attemptMs);
+    const scope = new Scope(this.environment.clock, 'reading the cursors', limits, this.closing);
+    try {
+      const { content, cursors } = await readCursorsReply(view, scope.signal);
+      this.#lookupProblem = `the state machines of log ${source.name} are being migrated`;
+      return content !== 'machines' && !cursors.every(({ name }) => isConsumerCursor(name));
+    } catch (error) {
+      const { message, retry } = asLogLogError(error);
+      this.#lookupProblem = message;
+      return retry !== 'no';
+    } finally {
+      scope.end();
+      view.close(closedError());
+    }
   }
 
   async #relocate(): Promise<void> {

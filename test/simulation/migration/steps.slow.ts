@@ -237,6 +237,25 @@ t.test('a machine whose cursor is in the archive keeps its commands', async (t) 
   t.same(await site.run(site.linesOf('m')), site.old.lines.get('m'));
 });
 
+t.test('the machine log of a named log can be opened before the catalogue lists it', async (t) => {
+  for (const size of [1, 3])
+    for (const isMixed of [true, false]) {
+      const site = await running(t, { size, diskDelayMs: () => 20 });
+      const { key } = await site.run(site.admin.logs.create('orders'));
+      await site.mix(`${directory}/logs/${key}`, isMixed ? usual : (log) => commands(log, 30));
+      site.start();
+      const lines = () => site.run(site.linesOf('m', site.admin.log('orders._machines')));
+      if (!isMixed) {
+        await t.rejects(lines(), { code: 'UNKNOWN_LOG' }, 'its machines stay where they are');
+        continue;
+      }
+      t.same(await lines(), site.old.lines.get('m'));
+      await site.pass(10_000);
+      await site.run(site.admin.logs.delete('orders._machines'));
+      await t.rejects(lines(), { code: 'UNKNOWN_LOG' }, 'a deleted one is not awaited');
+    }
+});
+
 t.test('a named log keeps its machines, unless it has entries too', async (t) => {
   for (const name of ['pure', 'orders', 'o'.repeat(63)]) {
     const site = await running(t, {});
