@@ -12,6 +12,7 @@ const programs = new Map(
     pauses: 'pauses/main.js',
     peers: 'main.js',
     single: 'single/main.js',
+    soak: 'soak/main.js',
     streams: 'streams/main.js',
     tables: 'tables/main.js',
     width: 'width/main.js',

@@ -25,6 +25,10 @@ function cpuMsOf(id: number): number {
   return tickMs * sum(afterName.split(' ').slice(11, 15).map(Number));
 }
 
+export function residentBytes(id: number): { readonly now: number; readonly peak: number } {
+  return { now: 1024 * field(id, 'status', 'VmRSS'), peak: 1024 * field(id, 'status', 'VmHWM') };
+}
+
 export function loopbackBytes(): number {
   return Number(/^\s*lo:\s*(\d+)/m.exec(readFileSync('/proc/net/dev', 'utf8'))?.[1]);
 }
@@ -38,7 +42,7 @@ export function transferredBytes(id: number): number {
 export function meter(ids: readonly number[], sentBytes: () => number): () => Usage {
   const read = (): Usage => ({
     cpuMs: sum(ids.map(cpuMsOf)),
-    peakBytes: 1024 * sum(ids.map((id) => field(id, 'status', 'VmHWM'))),
+    peakBytes: sum(ids.map((id) => residentBytes(id).peak)),
     writtenBytes: sum(ids.map((id) => field(id, 'io', 'write_bytes'))),
     sentBytes: sentBytes(),
   });
