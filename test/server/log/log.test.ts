@@ -1,4 +1,5 @@
 import { fc } from '../../support/seeds.js';
+import { setImmediate } from 'node:timers/promises';
 import t from 'tap';
 import { batchEnd } from '../../../proto/batch.js';
 import { batchBytesMax, headerBytes } from '../../../proto/limits.js';
@@ -215,3 +216,20 @@ t.test(
     t.equal(disk.filesOpen, 0);
   },
 );
+
+t.test('a quiet log preallocates little, and a busy one as far as it may', async (t) => {
+  const disk = new MemoryDisk();
+  const sizes = { segmentBytesMax: 64 * 2 ** 20, preallocateBytes: 8 * 2 ** 20 };
+  const batches = new Batches();
+  const { log, told } = await openLog(disk, sizes);
+  const spareAfter = async (entryBytes: number): Promise<number> => {
+    log.append([batches.next(entryBytes)]);
+    await told.durableUpTo(batches.endOffset);
+    await setImmediate();
+    const [name] = await disk.list(`${directory}/log`);
+    return (disk.contentOf(`${directory}/log/${name}`)?.length ?? NaN) - batches.endOffset;
+  };
+  t.ok((await spareAfter(100)) < 600_000);
+  t.ok((await spareAfter(3 * 2 ** 20)) > 7 * 2 ** 20);
+  await log.close();
+});
