@@ -1,17 +1,16 @@
 // Sessions of AI agents. Everything that an agent says and does is appended to the stream of its session.
 //
-// Whoever opens the session sees all of it, and then each step as it happens. An agent that crashed reads its own session,
-// and goes on after the last step that was saved.
+// A reader of the session sees all of it, and then each step as it happens. An agent that crashed reads its own session,
+// and resumes after the last step that was saved.
 
 import { readFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
-import { Node, Streams } from '@loglog/loglog';
+import { open } from '@loglog/loglog';
 
-const node = await Node.start({ id: 'n1', clusterName: 'agents', directory: 'agent-data' });
 // Only the holder of this token may use the session.
 const authorization = `Bearer ${crypto.randomUUID()}`;
-const streams = await Streams.open(node, {
-  directory: 'agent-streams-data',
+const { streams, close } = await open({
+  directory: 'agent-data',
   authorize: ({ path, headers }) =>
     path === 'sessions/42' && headers['authorization'] === authorization,
 });
@@ -93,5 +92,4 @@ for (const { role, text } of await watching) console.log(`${role}: ${text}`);
 
 server.close();
 server.closeAllConnections();
-await streams.close();
-await node.stop();
+await close();

@@ -7,16 +7,14 @@
 // Browsers reconnect by themselves and send the id of the last event they have seen, as
 // `Last-Event-ID`. That id is the entry's offset in the log, so a browser misses nothing.
 
-import { LogLogError, Node } from '@loglog/loglog';
+import { LogLogError, open } from '@loglog/loglog';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 
 const bodyBytesMax = 2 ** 20;
 const pageEntries = 20;
 
-// One node in this process. For a cluster, use `await connect('host:port,host:port')`.
-const node = await Node.start({ id: 'n1', clusterName: 'audit', directory: 'audit-data' });
-const log = node.client();
+const { client: log } = await open({ directory: 'audit-data' });
 
 const page = `<!doctype html><title>Audit log</title><h1>Audit log</h1>
 <form action="/history"><input type="date" name="since"> <button>Show history</button></form><ol></ol><script>

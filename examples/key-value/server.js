@@ -3,38 +3,29 @@
 //   PUT /colour       body: the value; with the header if-match, only if the key has this version
 //   GET /colour       the value, and its version as the header etag
 //   DELETE /colour
-//
-// Start it once, or three times with ID=n1, ID=n2 and ID=n3, and PEERS as below.
 
 import { createServer } from 'node:http';
-import { Machine, Node } from '@loglog/loglog';
+import { Machine, open } from '@loglog/loglog';
 
 /** In base64, a value must fit into one log entry. */
 const bodyBytesMax = 10 * 2 ** 20;
 
-const { ID: id = 'n1', PORT = '8080', PEERS } = process.env;
-/** Such as { "n1": "127.0.0.1:7701", "n2": "127.0.0.1:7702", "n3": "127.0.0.1:7703" }. */
-const peers = PEERS === undefined ? undefined : JSON.parse(PEERS);
+const { PORT = '8080' } = process.env;
 
-const node = await Node.start({
-  id,
-  clusterName: 'key-value',
-  directory: `key-value-data/${id}`,
-  ...(peers && { peers }),
-});
+const { client } = await open({ directory: 'key-value-data' });
 
-/** @typedef {{ value: string, encoding?: BufferEncoding, version: number }} Stored */
+/** @typedef {{ value: string, version: number }} Stored */
 
 /** @type {Machine<{ version: number, ok: boolean }>} */
-const keys = await Machine.open(node, {
+const keys = await Machine.open(client, {
   name: 'keys',
-  directory: `key-value-data/${id}-state`,
+  directory: `key-value-${PORT}-data`, // each process needs its own store
   apply({ command, offset, store }) {
-    const { key, value, encoding, expected } = JSON.parse(command.toString());
+    const { key, value, expected } = JSON.parse(command.toString());
     const { version } = /** @type {Stored | undefined} */ (store.get(key)) ?? { version: 0 };
     if (expected !== undefined && expected !== version) return { ok: false, version };
     if (value === undefined) store.delete(key);
-    else store.set(key, { value, version: offset, ...(encoding && { encoding }) });
+    else store.set(key, { value, version: offset });
     return { ok: true, version: offset };
   },
 });
@@ -46,10 +37,10 @@ const keys = await Machine.open(node, {
 async function serve(request, response) {
   const key = request.url ?? '/';
   if (request.method === 'GET') {
-    await keys.barrier(); // what others have written before is there
+    await keys.barrier(); // includes the earlier writes of all processes
     const found = /** @type {Stored | undefined} */ (keys.store.get(key));
     response.writeHead(found ? 200 : 404, found && { etag: String(found.version) });
-    response.end(found && Buffer.from(found.value, found.encoding));
+    response.end(found && Buffer.from(found.value, 'base64'));
     return;
   }
   const body = await readBody(request);
@@ -60,7 +51,7 @@ async function serve(request, response) {
   const value = request.method === 'DELETE' ? undefined : body.toString('base64');
   const match = request.headers['if-match'];
   const expected = match === undefined ? undefined : Number(match);
-  const command = JSON.stringify({ key, value, encoding: 'base64', expected });
+  const command = JSON.stringify({ key, value, expected });
   const { ok, version } = await keys.submit(command);
   response.writeHead(ok ? 204 : 412, { etag: String(version) }).end();
 }

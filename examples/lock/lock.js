@@ -1,91 +1,39 @@
-// A lock for writers of one log, with fencing tokens.
+// Elects one writer of a log among any number of processes, and keeps a former writer out.
 //
-// Alice takes the lock, writes, and is paused: a long garbage collection, a suspended laptop. Bob
-// waits until she has been silent for a while, and takes the lock. Alice wakes up and does not know
-// any of this. Her next write must not go through, and it does not.
+// The lock decides who writes. But a process can be paused beyond its lease, as by a long garbage collection, and then continue
+// without knowing that it has a successor. The log therefore checks the lock's fence with every append.
 
-import { LogLogError, Node } from '@loglog/loglog';
-import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { LogLogError, open } from '@loglog/loglog';
 
-/** A holder that has not written for this long can lose the lock. */
-const expiryMs = 1000;
+const name = process.argv[2] ?? `process ${process.pid}`;
 
-class Lock {
-  /** @param {import('@loglog/loglog').Client} log */
-  constructor(log) {
-    this.log = log;
-    this.token = randomUUID();
-  }
-
-  /** Waits until the holder is silent, then takes the lock. */
-  async acquire() {
-    for (;;) {
-      const end = await this.untilSilent();
-      try {
-        // Unless somebody has written since, the log now rejects writes with any other token.
-        await this.log.fence(this.token, { expect: end });
-        // Two processes may get this far at once. Only the later token counts; the other one fails.
-        return await this.write('took the lock');
-      } catch (error) {
-        if (!isRejected(error)) throw error;
-      }
-    }
-  }
-
-  /** Resolves with the end of the log. */
-  async untilSilent() {
-    let { dataEnd } = await this.log.end();
-    for (;;) {
-      await sleep(expiryMs);
-      const now = await this.log.end();
-      if (now.dataEnd === dataEnd) return dataEnd;
-      dataEnd = now.dataEnd;
-    }
-  }
-
-  /**
-   * Appends only while this process has the lock. The log itself checks the token, in order with
-   * all other writes, so a pause between a check and the write does no harm.
-   * @param {string} text
-   */
-  write(text) {
-    return this.log.append(text, { token: this.token });
-  }
-}
+const { client, locks } = await open({
+  cluster: '127.0.0.1:7600,127.0.0.1:7610,127.0.0.1:7620', // the cluster of `npm start`
+  handleSignals: false, // Ctrl-C ends the process at once, like a crash
+});
 
 /**
- * @param {unknown} error
- * @returns {error is LogLogError}
+ * Appends until another process has set its token. The log checks the token in order with all other writes, so a pause between
+ * a check and a write can do no harm.
+ * @param {string} token
  */
-function isRejected(error) {
-  const codes = ['TOKEN_MISMATCH', 'CONDITION_FAILED'];
-  return error instanceof LogLogError && codes.includes(error.code);
+async function write(token) {
+  await client.fence(token);
+  await client.append(name, { token });
+  console.log(`${name}: writing`);
+  for (;;) {
+    await sleep(500);
+    await client.append(name, { token });
+  }
 }
 
-// One node in this process keeps the example short. With a cluster, each of the two would be a
-// process of its own, with `await connect('host:port,host:port')` instead of `node.client()`.
-const node = await Node.start({ id: 'n1', clusterName: 'lock', directory: 'lock-data' });
-const alice = new Lock(node.client());
-const bob = new Lock(node.client());
-
-await alice.acquire();
-console.log('alice has the lock');
-await alice.write('alice: sold seat 12A');
-console.log('alice is paused');
-
-await bob.acquire();
-console.log('bob has the lock');
-await bob.write('bob: sold seat 12B');
-
-console.log('alice wakes up and goes on writing');
-try {
-  await alice.write('alice: sold seat 12B');
-} catch (error) {
-  if (!isRejected(error)) throw error;
-  console.log(`rejected: ${error.code}`);
+for (;;) {
+  console.log(`${name}: waiting`);
+  try {
+    await locks.request('writer', { leaseMs: 5000 }, ({ fence }) => write(String(fence)));
+  } catch (error) {
+    if (!(error instanceof LogLogError) || error.code !== 'TOKEN_MISMATCH') throw error;
+    console.log(`${name}: rejected with ${error.code}`);
+  }
 }
-
-await alice.log.close();
-await bob.log.close();
-await node.stop();

@@ -6,11 +6,11 @@ import { mkdtemp } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { LogLogError, Machine, Node } from '@loglog/loglog';
+import { LogLogError, Machine, open } from '@loglog/loglog';
 
 const firstPort = Number(process.env.FIRST_PORT ?? 7700);
 
-/** Of Maelstrom's errors, those that we need. */
+/** The error codes of Maelstrom that this program uses. */
 const codes = { timeout: 0, unavailable: 11, noSuchKey: 20, conflict: 22 };
 
 /** @typedef {{ type: string, msg_id: number, node_id: string, node_ids: string[], key: unknown }} Request */
@@ -19,14 +19,14 @@ const codes = { timeout: 0, unavailable: 11, noSuchKey: 20, conflict: 22 };
 let registers;
 
 /** @param {Request} request */
-async function open({ node_id: id, node_ids: ids }) {
-  const node = await Node.start({
+async function start({ node_id: id, node_ids: ids }) {
+  const { client } = await open({
     id,
     clusterName: 'maelstrom',
     directory: await mkdtemp(join(tmpdir(), 'maelstrom-')),
     peers: Object.fromEntries(ids.map((each, i) => [each, `127.0.0.1:${firstPort + i}`])),
   });
-  registers = await Machine.open(node, {
+  registers = await Machine.open(client, {
     name: 'registers',
     apply({ command, store }) {
       const { type, key, value, from, to } = JSON.parse(command.toString());
@@ -45,11 +45,11 @@ async function open({ node_id: id, node_ids: ids }) {
 async function answer(request) {
   const done = { type: `${request.type}_ok` };
   if (request.type === 'init') {
-    await open(request);
+    await start(request);
     return done;
   }
   if (request.type === 'read') {
-    await registers.barrier(); // what others have written before is there
+    await registers.barrier(); // includes the earlier writes of all nodes
     const value = registers.store.get(JSON.stringify(request.key));
     return value === undefined ? { type: 'error', code: codes.noSuchKey } : { ...done, value };
   }

@@ -1,20 +1,19 @@
 // A page that follows a stream while nodes of the cluster are killed.
 //
-// Start a cluster with `loglog dev`, then this server, and open the page. It counts. Kill the leader: `loglog dev` prints
-// how. The count goes on, and no number is missing.
+// Start a cluster with `loglog dev --streams`, then this server, and open the page. It counts. Kill the leader: `loglog dev` prints
+// how. The count continues, and no number is missing.
 
 import { readFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { connect, Streams } from '@loglog/loglog';
+import { open } from '@loglog/loglog';
 
-const { PORT = '8080', LOGLOG_CLUSTER = '127.0.0.1:7600,127.0.0.1:7610,127.0.0.1:7620' } =
-  process.env;
+const { PORT = '8080' } = process.env;
 
-const client = await connect(LOGLOG_CLUSTER);
 // Browsers may read the ticks. Only this process writes, with a secret that it has made up.
 const secret = crypto.randomUUID();
-const streams = await Streams.open(client, {
+const { client, streams } = await open({
+  cluster: '127.0.0.1:7600,127.0.0.1:7610,127.0.0.1:7620',
   authorize: ({ action, path, headers }) =>
     path === 'ticks' && (action === 'read' || headers['authorization'] === secret),
 });

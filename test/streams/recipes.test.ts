@@ -17,7 +17,7 @@ const recipes = [
   ...['README.md', ...pages].flatMap((page) =>
     [...readText(page).matchAll(/^```js\n([^]*?)^```$/gm)].map(([, code = '']) => ({ page, code })),
   ),
-  { page: 'the job queue example', code: readText('examples/job-queue/queue.js') },
+  { page: 'the example of ordered work', code: readText('examples/ordered-work/worker.js') },
 ].filter(({ code }) => code.includes('streams.consume('));
 
 interface Consumer {

@@ -13,7 +13,7 @@ t.test(
   'streams-web: the page shows every tick, whichever node stops',
   { skip: withoutBrowser },
   async (t) => {
-    const cluster = await ProcessCluster.start(t, 3);
+    const cluster = await ProcessCluster.start(t, 3, ['--streams', '127.0.0.1:0']);
     const serve = async (port: string) => {
       const env = { PORT: port, LOGLOG_CLUSTER: cluster.addresses.join(',') };
       const server = await runExample(t, 'streams-web/server.js', { env });

@@ -1,50 +1,38 @@
 /** Runs the examples from the clone, as their READMEs say. */
 import t from 'tap';
-import { Node } from '../../../index.js';
-import { Printed, resultOf } from '../../cli/shell.js';
+import { connect } from '../../../index.js';
+import { Printed } from '../../cli/shell.js';
+import { readText } from '../../project/repository.js';
 import { freeBasePort } from '../../support/ports.js';
-import { temporaryDirectory } from '../../support/temporary.js';
+import { ProcessCluster } from '../../support/process-cluster.js';
 import { runExample } from './run-example.js';
 
-t.test('leader-election: when the leader is killed, another candidate takes over', async (t) => {
-  const node = await Node.start({
-    id: 'n1',
-    directory: await temporaryDirectory(t),
-    listen: '127.0.0.1:0',
-    clusterName: 'election',
-  });
-  t.teardown(() => node.stop());
-  const env = { LOGLOG_CLUSTER: node.address };
-  const candidates = await Promise.all(
-    ['anna', 'bert', 'carl'].map(async (name) => {
-      const child = await runExample(t, 'leader-election/candidate.js', { args: [name], env });
-      return { name, child, printed: new Printed(child) };
-    }),
-  );
-  const elected = async (among: typeof candidates) =>
-    Promise.race(
-      among.map(async (candidate) => {
-        await candidate.printed.match(/I am the leader/);
-        return candidate;
-      }),
-    );
-  const first = await elected(candidates);
-  first.child.kill('SIGKILL');
-  const second = await elected(candidates.filter((candidate) => candidate !== first));
-  t.not(second.name, first.name);
-});
+t.test('lock: a paused or killed writer is replaced, and cannot write afterwards', async (t) => {
+  const { addresses } = await ProcessCluster.start(t, 1);
+  const start = async (name: string) => {
+    const env = { LOGLOG_CLUSTER: addresses.join(',') };
+    const child = await runExample(t, 'lock/lock.js', { args: [name], env });
+    return { child, printed: new Printed(child) };
+  };
+  const anna = await start('anna');
+  await anna.printed.match(/writing/);
+  const bert = await start('bert');
+  await bert.printed.match(/waiting/);
 
-t.test('lock: a paused holder cannot write after somebody else took the lock', async (t) => {
-  const { status, stdout, stderr } = await resultOf(await runExample(t, 'lock/lock.js'));
-  t.equal(stderr, '');
-  t.equal(status, 0);
-  t.same(stdout.toString().trim().split('\n'), [
-    'alice has the lock',
-    'alice is paused',
-    'bob has the lock',
-    'alice wakes up and goes on writing',
-    'rejected: TOKEN_MISMATCH',
-  ]);
+  anna.child.kill('SIGSTOP');
+  await bert.printed.match(/writing/).finally(() => anna.child.kill('SIGCONT'));
+  await anna.printed.match(/waiting/, 1);
+  const [, shown] = /^```text\n([^]*?)\n```/m.exec(readText('examples/lock/README.md')) ?? [];
+  t.equal(anna.printed.lines.join('\n'), shown);
+
+  bert.child.kill('SIGKILL');
+  await anna.printed.match(/writing/, 2);
+  await using client = await connect(addresses);
+  const writers: string[] = [];
+  for await (const { data } of client.read()) {
+    if (writers.at(-1) !== String(data)) writers.push(String(data));
+  }
+  t.same(writers, ['anna', 'bert', 'anna']);
 });
 
 t.test('audit-log: a browser that reconnects misses nothing', async (t) => {
@@ -97,8 +85,8 @@ t.test('audit-log: a browser that reconnects misses nothing', async (t) => {
     t.equal((await fetch(new URL(`/history?${query}`, url))).status, 400, query);
 });
 
-t.test('job-queue: jobs are retried, and the schedule reports the dead letter', async (t) => {
-  const printed = new Printed(await runExample(t, 'job-queue/queue.js'));
+t.test('ordered-work: jobs are retried, and the schedule reports the dead letter', async (t) => {
+  const printed = new Printed(await runExample(t, 'ordered-work/worker.js'));
   for (const last of [/invoice' is done/, /receipt' is done/]) await printed.match(last);
   const [report] = await printed.match(/^report: .*/);
   t.match(report, /dead letter .*divide by zero.* in jobs\/bob: .*attempt 3 has no result/);

@@ -83,7 +83,7 @@ async function follow(stream: string, onTicks: (ticks: readonly number[]) => Pro
 }
 
 t.test('streams-web: who follows misses nothing when the leader is killed', async (t) => {
-  const cluster = await ProcessCluster.start(t, 3);
+  const cluster = await ProcessCluster.start(t, 3, ['--streams', '127.0.0.1:0']);
   const env = { PORT: '0', LOGLOG_CLUSTER: cluster.addresses.join(',') };
   const child = await runExample(t, 'streams-web/server.js', { env });
   const [, url] = await new Printed(child).match(/^open (http.*)/);

@@ -1,8 +1,8 @@
-// A job queue with retries, dead letters and a schedule.
+// A consumer group that runs the jobs of each customer in order, with retries, dead letters and a schedule.
 
 import { open } from '@loglog/loglog';
 
-const { streams } = await open({ directory: 'job-queue-data' });
+const { streams } = await open({ directory: 'ordered-work-data' });
 
 // The jobs of one stream run in order, and different streams run in parallel.
 /** @type {(customer: string, text: string) => Promise<void>} */
