@@ -5,7 +5,7 @@ import type { EndReply, Page } from '../../proto/service.js';
 import { coversGap } from '../../proto/space.js';
 import type { ReadableEnd } from '../calls.js';
 import { routeTo } from '../calls.js';
-import { readCursors, saveCursor } from '../read/cursor.js';
+import { readPosition, saveCursor } from '../read/cursor.js';
 import { HistoryGuard } from '../read/history-guard.js';
 import type { LogSearch } from '../read/log-search.js';
 import { checkReadable, readPage } from '../read/pages.js';
@@ -27,8 +27,8 @@ export async function ensureCursor(
   const known = await bounds.end(true, signal);
   new HistoryGuard(placement.lineage).checkRequired(known.lineage, known.end);
   for (;;) {
-    const saved = (await readCursors(cluster, signal)).find((cursor) => cursor.name === name);
-    if (saved !== undefined) return { offset: saved.offset, known };
+    const offset = await readPosition(cluster, name, signal);
+    if (offset !== undefined) return { offset, known };
     const position = await locate(context, placement, known);
     await saveCursor(cluster, { name, ...position, ifAbsent: true }, signal);
   }

@@ -43,11 +43,10 @@ export class Cursor {
    */
   async position(options: CallOptions = {}): Promise<number | undefined> {
     checkOptions('position', options, callOptionTypes);
-    const cursors = await this.#within('reading the cursor', options, async (signal) => {
+    return this.#within('reading the cursor', options, async (signal) => {
       const log = await this.#findLog(false, signal);
-      return log === undefined ? [] : readCursors(log, signal);
+      return log === undefined ? undefined : readPosition(log, this.name, signal);
     });
-    return cursors.find(({ name }) => name === this.name)?.offset;
   }
 
   /**
@@ -112,6 +111,16 @@ export async function saveCursor(
     finalCodes: ['OFFSET_BEYOND_END', 'HISTORY_CHANGED'],
     ask: (service, attempt) => service.saveCursor({ ...request, ...cluster.identity() }, attempt),
   });
+}
+
+/** Returns undefined if there is no such cursor. */
+export async function readPosition(
+  cluster: ClusterView,
+  name: string,
+  signal: AbortSignal,
+): Promise<number | undefined> {
+  const cursors = await readCursors(cluster, signal, { name });
+  return cursors.find((cursor) => cursor.name === name)?.offset;
 }
 
 export async function readCursors(
