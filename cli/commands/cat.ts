@@ -73,7 +73,8 @@ async function cat(client: Client, options: CatCommandOptions, signal: AbortSign
   const output = new Output();
   try {
     for await (const entry of client.read({ from, lineage, to, node, verify, signal })) {
-      for (const part of frameEntry(entry.data, options.frame)) await output.write(part);
+      const waiting = output.writeAll(frameEntry(entry.data, options.frame));
+      if (waiting !== undefined) await waiting;
       if (output.closed) break;
     }
   } finally {

@@ -28,6 +28,9 @@ import { Output } from '../shared/output.js';
 import { Interruption } from '../shared/interruption.js';
 import { tailCursor } from './cursors/tail-cursor.js';
 
+/** The names, offsets and time in a line of `--json`. */
+const jsonFieldsBytesMax = 100;
+
 interface TailCommandOptions extends ClusterOptions, NodeOption, JsonOption {
   readonly from: number | 'start' | 'end';
   readonly lineage?: number;
@@ -125,8 +128,9 @@ async function tail(
       range,
       output,
       signal: AbortSignal.any([deadline, interruption.listen()]),
-      // The entry is done when this resolves, so it must have left the process by then.
-      write: (entry) => print(entry)?.then(() => output.flush()) ?? output.flush(),
+      printedBytesOf: ({ data }) =>
+        mayDecode && isRecord(data) ? Infinity : lineBytesOf(data, options),
+      print,
     });
   try {
     for await (const entry of client.read({ ...range, signal })) {
@@ -140,6 +144,11 @@ async function tail(
   } finally {
     await output.flush();
   }
+}
+
+/** Ignores the escapes for a terminal. */
+function lineBytesOf({ length }: Buffer, { json }: TailCommandOptions): number {
+  return json ? jsonFieldsBytesMax + Math.ceil(length / 3) * 4 : length + 1;
 }
 
 function partsOf(

@@ -35,6 +35,7 @@ import type { NamedCursor } from './cursor-commands.js';
 import { cursorCommand, missedEntries } from './cursor-commands.js';
 import type { LeaseReply } from './cursor-lease.js';
 import { CursorLease } from './cursor-lease.js';
+import type { JoinGroup } from './deliveries.js';
 import { Deliveries } from './deliveries.js';
 import type { Placement } from './new-cursor.js';
 import { ensureCursor, recreateCursor } from './new-cursor.js';
@@ -70,6 +71,7 @@ export interface CommandParts extends Pick<Placement, 'lineage' | 'node'> {
   readonly onStart: (offset: number, dataEnd: number) => void;
   /** Returns the position to save last, if it is to be before the progress. */
   readonly rewindTo: () => number | undefined;
+  readonly joinGroup?: JoinGroup;
 }
 
 export interface ConsumerParts {
@@ -305,6 +307,7 @@ export class Consumer implements LogWorker {
     const { handler, options, command } = this.#parts;
     const deliveries = new Deliveries(this.#contextFor(signal), tenure, {
       handler,
+      joinGroup: command?.joinGroup,
       backoffMs: options.backoffMs ?? defaults.backoffMs,
       to: this.#to,
       node: command?.node,

@@ -7,6 +7,7 @@ import type { Clock } from '../../common/clock.js';
 import { describeFailure } from '../../common/failure-text.js';
 import { chainBytes, fieldAt } from '../../proto/batch-layout.js';
 import { BatchReader } from '../../proto/batch-reader.js';
+import type { ChainPoint } from '../../proto/chain-point.js';
 import { reportLengthMax } from '../../proto/cursor-lease.js';
 import type { Entry } from '../../proto/entries.js';
 import { Entries } from '../../proto/entries.js';
@@ -31,8 +32,21 @@ const doublingsMax = 6;
 /** An ID has 128 bits of the chain value, which covers the offset, time and content of its batch and all before it. */
 const idChainDigits = 32;
 
+/**
+ * Adds an entry to the group that the next call of the handler processes, or returns false if that call must come first.
+ * An empty group accepts any entry. The handler receives the last entry, and its success completes the whole group.
+ */
+export type JoinGroup = (entry: Entry) => boolean;
+
+interface DeliveredBatch {
+  readonly batchOffset: number;
+  readonly point: ChainPoint;
+  readonly idPrefix: string;
+}
+
 export interface DeliveryParts {
   readonly handler: Handler;
+  readonly joinGroup: JoinGroup | undefined;
   readonly backoffMs: number;
   /** Entries from this offset on are not delivered. */
   readonly to: number;
@@ -65,7 +79,7 @@ export class Deliveries {
   async run(): Promise<void> {
     const { cluster, bounds, signal } = this.#context;
     const { done: from, lineage } = this.#tenure;
-    const { to, node } = this.#parts;
+    const { to, node, joinGroup } = this.#parts;
     const window = windowFor(to - from, pageBytesDefault);
     const options = { from, lineage, window, route: routeTo(node), verify: false };
     const feed = new BatchFeed(
@@ -78,7 +92,7 @@ export class Deliveries {
       for (let next = from; next < to;) {
         const page = await feed.next();
         this.#tenure.failure = undefined;
-        await this.#deliverPage(page);
+        await (joinGroup ? this.#deliverGroups(page, joinGroup) : this.#deliverPage(page));
         ({ next } = page);
       }
     } finally {
@@ -96,20 +110,56 @@ export class Deliveries {
     await sleep(this.#clock, Math.min(delayMs, timeoutMsMax), this.#context.signal);
   }
 
-  /** The first attempt is made here, because another async function would add a promise to every entry. */
-  async #deliverPage({ bytes, offset, recordsEnd = 0 }: FeedPage): Promise<void> {
-    const tenure = this.#tenure;
-    const { handler, to } = this.#parts;
-    const entries = new Entries(bytes, offset, tenure.done);
+  /** Moves `entries` to each data batch of the page in turn, up to the offset `to`. */
+  *#batchesOf({ bytes, offset }: FeedPage, entries: Entries): Generator<DeliveredBatch> {
     for (const batch = new BatchReader(bytes); !batch.isAtEnd; batch.advance()) {
       if (batch.kind !== 'data') continue;
       const batchOffset = offset + batch.at;
-      if (batchOffset >= to) return;
+      if (batchOffset >= this.#parts.to) return;
       const chainAt = batch.at + fieldAt.chain;
       const chain = bytes.toString('hex', chainAt, chainAt + chainBytes);
       const point = { end: offset + batch.endAt, chain };
-      const idPrefix = chain.slice(0, idChainDigits) + '-';
       entries.enter(batch.bodyAt, batch.endAt, batch.timeMs);
+      yield { batchOffset, point, idPrefix: chain.slice(0, idChainDigits) + '-' };
+    }
+  }
+
+  /** A group ends with its page at the latest, so no entry waits for a later one to arrive. */
+  async #deliverGroups(page: FeedPage, joinGroup: JoinGroup): Promise<void> {
+    const entries = new Entries(page.bytes, page.offset, this.#tenure.done);
+    let last: { readonly entry: Entry; readonly batch: DeliveredBatch } | undefined;
+    for (const batch of this.#batchesOf(page, entries)) {
+      for (let { value: entry } = entries.next(); entry; { value: entry } = entries.next()) {
+        if (!isOldRecord(entry, page.recordsEnd))
+          while (!joinGroup(entry) && last) await this.#completeGroup(last.entry, last.batch);
+        last = { entry, batch };
+      }
+    }
+    if (last !== undefined) await this.#completeGroup(last.entry, last.batch);
+  }
+
+  async #completeGroup(last: Entry, batch: DeliveredBatch): Promise<void> {
+    const { batchOffset, point, idPrefix } = batch;
+    if (this.#mustPause()) await this.#pause();
+    const delivery = this.#deliveryOf(last, idPrefix + (last.offset - batchOffset), 1);
+    this.#tenure.begun = point.end;
+    try {
+      await this.#parts.handler(delivery);
+      delivery.signal.throwIfAborted();
+    } catch (error) {
+      await this.#retry(last, delivery, error);
+    }
+    this.#tenure.done = last.end;
+    this.#tenure.point = point;
+  }
+
+  /** The first attempt is made here, because another async function would add a promise to every entry. */
+  async #deliverPage(page: FeedPage): Promise<void> {
+    const { bytes, offset, recordsEnd = 0 } = page;
+    const tenure = this.#tenure;
+    const { handler } = this.#parts;
+    const entries = new Entries(bytes, offset, tenure.done);
+    for (const { batchOffset, point, idPrefix } of this.#batchesOf(page, entries)) {
       for (let { value: entry } = entries.next(); entry; { value: entry } = entries.next()) {
         if (this.#mustPause()) await this.#pause();
         if (!isOldRecord(entry, recordsEnd)) {

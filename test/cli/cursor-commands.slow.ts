@@ -183,6 +183,33 @@ t.test('a signal that also ends the reader puts the cursor back', async (t) => {
   t.equal(await log.cursor('export').position(), 0);
 });
 
+t.test('after a signal during a blocked write, tail repeats and splits no entry', async (t) => {
+  const entries = Array.from({ length: 20_000 }, (_, index) => `${index}`.padEnd(index % 200, '.'));
+  const log = await logWith('blocked', entries);
+  const flags = ['tail', '--log', 'blocked', '--cursor', 'export', '--cluster', addresses.join()];
+  const child = spawn(process.execPath, [loglogProgram, ...flags]);
+  t.teardown(() => void child.kill('SIGKILL'));
+  // Unlike a stream without a listener, it keeps its data when the process exits.
+  const chunks: Buffer[] = [];
+  child.stdout.on('readable', () => {});
+  await until('a save', async () => Number(await log.cursor('export').position()) > 0);
+  child.kill('SIGTERM');
+  await once(child, 'exit');
+  for await (const chunk of child.stdout) chunks.push(chunk as Buffer);
+  const before = Buffer.concat(chunks).toString();
+  const after = (await shell.run(flags)).stdout.toString();
+  t.ok(before !== '' && after !== '');
+  t.ok(before + after === `${entries.join('\n')}\n`);
+});
+
+t.test('tail stops at a limit within a page, and its cursor is there', async (t) => {
+  const entries = Array.from({ length: 3000 }, (_, index) => `${index}`);
+  await logWith('limited', entries);
+  const tail = ['tail', '--log', 'limited', '--cursor', 'export'];
+  t.same(await shell.lines(...tail, '--limit', '1500'), entries.slice(0, 1500));
+  t.same(await shell.lines(...tail), entries.slice(1500));
+});
+
 t.test('show prints the rest if the next entry cannot be read', async (t) => {
   const directory = await temporaryDirectory(t);
   const [token, file] = ['operator', join(directory, 'access.yml')];

@@ -24,6 +24,10 @@ const markBytes = 64 * 2 ** 10;
  */
 export const readerExitMs = 250;
 
+/** `PIPE_BUF` of Linux. A pipe takes such a write whole or not at all, so an interruption repeats and splits no entry. */
+const pipeWriteBytesMax = 4096;
+const fileWriteBytesMax = 64 * 2 ** 10;
+
 export interface CursorTail {
   readonly client: Client;
   readonly cursor: { readonly name: string; readonly log: string | undefined };
@@ -31,7 +35,9 @@ export interface CursorTail {
   readonly output: Output;
   /** Aborted by an interruption or the deadline. */
   readonly signal: AbortSignal;
-  readonly write: (entry: Entry) => Promise<void>;
+  /** An upper bound of what `print` writes. */
+  readonly printedBytesOf: (entry: Entry) => number;
+  readonly print: (entry: Entry) => Promise<void> | undefined;
 }
 
 /** Where this run began, and how far it may go back. */
@@ -86,19 +92,36 @@ export async function tailCursor(tail: CursorTail): Promise<void> {
   let failure: Error | undefined;
   // A socket whose reader has left unread data behind is reset.
   const hasLeft = (): boolean => output.closed || systemCodeOf(failure) === 'ECONNRESET';
-  const handler = async (entry: Entry): Promise<void> => {
-    const isLast = entry.end === backlogEnd || count + 1 === limit;
+  const groupBytesMax = output.isPipe ? pipeWriteBytesMax : fileWriteBytesMax;
+  let group: Entry[] = [];
+  let groupBytes = 0;
+  /** Whether the group is the last entry of the backlog or of the limit. That one is written alone. */
+  let isLast = false;
+  const joinGroup = (entry: Entry): boolean => {
+    const bytes = (group.length === 0 ? 0 : groupBytes) + tail.printedBytesOf(entry);
+    const isFinal = entry.end === backlogEnd || count + group.length + 1 === limit;
+    if (group.length > 0 && (isLast || isFinal || bytes > groupBytesMax)) return false;
+    group.push(entry);
+    groupBytes = bytes;
+    isLast = isFinal;
+    return true;
+  };
+  const handler = async (): Promise<void> => {
+    const entries = group;
+    const end = entries.at(-1)?.end;
+    if (end === undefined) return;
+    group = [];
     try {
       if (isLast && delayMs() > 0) await sleep(clock, delayMs(), interrupted.signal);
-      await untilAborted(tail.write(entry), interrupted.signal);
+      await untilAborted(write(tail, entries), interrupted.signal);
       if (output.closed) throw new Error('the reader of the output has left');
     } catch (error) {
       if (error !== interrupted.reason) failure = error as Error;
       stop();
       throw error;
     }
-    rewind.noteWritten(entry.end);
-    if ((count += 1) === limit) stop();
+    rewind.noteWritten(end);
+    if ((count += entries.length) === limit) stop();
   };
   // An error that ends the consumer is thrown, but a last save that fails after a stop is only reported.
   const onError = (error: unknown, entry?: Entry): void => {
@@ -114,7 +137,9 @@ export async function tailCursor(tail: CursorTail): Promise<void> {
     onStart(offset, dataEnd) {
       rewind.begin(offset);
       backlogEnd = dataEnd;
+      group = [];
     },
+    joinGroup,
     rewindTo: () => (hasLeft() ? rewind.take() : undefined),
   });
   try {
@@ -124,6 +149,15 @@ export async function tailCursor(tail: CursorTail): Promise<void> {
     if (!signal.aborted || asLogLogError(error).code !== 'CANCELLED') throw error;
     if (failure !== undefined) throw failure;
   }
+}
+
+/** The entries are done when this resolves, so they must have left the process by then. */
+async function write({ print, output }: CursorTail, entries: readonly Entry[]): Promise<void> {
+  for (const entry of entries) {
+    const waiting = print(entry);
+    if (waiting !== undefined) await waiting;
+  }
+  await output.flush();
 }
 
 function readerLeft({ cursor }: CursorTail, rewind: Rewind, saved: number | undefined): Error {
