@@ -40,6 +40,14 @@ t.test(
       listed.map((line) => JSON.parse(line).path),
       paths.map((path) => (stored.includes(path) ? path : encodeURI(path))),
     );
+    for (const path of paths)
+      t.equal((await shell.lines('streams', 'show', path))[0]?.split(/ +/)[1], path);
+    await streams.feed('n/');
+    for (const path of paths) await streams.append(path, 'x');
+    t.same(
+      await shell.lines('streams', 'tail', '--feed', 'n/', '--no-follow'),
+      paths.map((path) => `${path}\tx`),
+    );
     for (const path of paths) t.ok(await streams.delete(path), path);
   },
 );
@@ -138,7 +146,7 @@ t.test('any JSON message is printed as one line', async (t) => {
   const property = fc.property(
     fc.array(fc.jsonValue(), { minLength: 1 }),
     (messages) =>
-      messageLines(Buffer.from(JSON.stringify(messages, null, 2))) ===
+      messageLines(Buffer.from(JSON.stringify(messages, null, 2))).toString() ===
       messages.map((each) => `${JSON.stringify(each)}\n`).join(''),
   );
   t.doesNotThrow(() => fc.assert(property, { numRuns: runs(200, 200) }));

@@ -2,6 +2,7 @@
 import type { internal } from '../../../client/internal.js';
 import { kindOf } from '../../../common/data-kind.js';
 import { printable } from '../../../common/printable.js';
+import { readablePath } from '../../../common/readable-path.js';
 import { formatElapsed, formatSize, groupStateOf, groupSubject } from '../../../common/wording.js';
 import type { GroupFailure, Streams } from '../../../index.js';
 import { formatTable } from '../../shared/output.js';
@@ -39,7 +40,7 @@ export function groupTable(backlogs: readonly Backlog[]): string[] {
     const { group, isSchedule, lag } = backlog;
     return [
       group.name,
-      groupSubject(group.prefix, isSchedule),
+      groupSubject(readablePath(group.prefix), isSchedule),
       groupStateOf(lag),
       ...figuresOf(backlog),
     ];
@@ -53,7 +54,7 @@ export function groupLines(backlog: Backlog): string[] {
   return formatTable(
     [
       ['group', group.name],
-      ['streams', groupSubject(group.prefix, isSchedule)],
+      ['streams', groupSubject(readablePath(group.prefix), isSchedule)],
       ['on failure', group.onFailure],
       ['trim', group.trim ? 'yes' : 'no'],
       ['state', groupStateOf(lag)],
@@ -74,7 +75,7 @@ export function failureLines(failure: GroupFailure): string[] {
   const frame = stack?.match(/^ +(at .*)/m)?.[1];
   return [
     '',
-    `${kind === 'parked' ? 'parked' : 'dead letter'}: ${path}`,
+    `${kind === 'parked' ? 'parked' : 'dead letter'}: ${readablePath(path)}`,
     `  offset    ${offset}`,
     `  failed    ${failedAt.toISOString()}`,
     `  attempts  ${attempts}`,

@@ -3,6 +3,7 @@ import { internal } from '../../../client/internal.js';
 import type { CallOptions } from '../../../common/call-scope.js';
 import { withinLimits } from '../../../common/call-scope.js';
 import { printable } from '../../../common/printable.js';
+import { readablePath } from '../../../common/readable-path.js';
 import { systemClock } from '../../../common/system.js';
 import type { FeedEntry, Streams } from '../../../index.js';
 import { LogLogError } from '../../../index.js';
@@ -45,9 +46,10 @@ export async function tailFeed(
 
 /** Only an append to a JSON stream has messages, and it has at least one. */
 function textLines({ path, data, messages }: FeedEntry): string[] {
-  const text = messages.length > 0 ? messageLines(data) : data.toString();
+  const text = (messages.length > 0 ? messageLines(data) : data).toString();
   const lines = text.replace(/\r?\n$/, '').split(/\r?\n/);
-  return lines.map((line) => `${path}\t${printable(line)}`);
+  const shownPath = printable(readablePath(path));
+  return lines.map((line) => `${shownPath}\t${printable(line)}`);
 }
 
 function jsonLine({ path, position, time, nextOffset, data, messages }: FeedEntry): string {

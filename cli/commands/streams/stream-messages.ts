@@ -5,6 +5,18 @@ import { entryBytesMax } from '../../../proto/limits.js';
 
 const carriageReturn = '\r';
 
+const ascii = {
+  newline: 0x0a,
+  space: 0x20,
+  quote: 0x22,
+  comma: 0x2c,
+  openArray: 0x5b,
+  backslash: 0x5c,
+  closeArray: 0x5d,
+  openObject: 0x7b,
+  closeObject: 0x7d,
+} as const;
+
 const notText = 'is not valid JSON: it is not UTF-8 text; convert the input to UTF-8';
 
 /** Yields each line as a batch of one, so that a line with an array stays one message. */
@@ -68,18 +80,24 @@ function causeIn(text: string): string {
   return 'each line must be one JSON value, with strings in double quotes, and no comments, code fences or trailing commas';
 }
 
-/** Splits a JSON array without parsing it, which would round large numbers. */
-export function messageLines(array: Buffer): string {
+/** Splits a JSON array without parsing it, which would round large numbers. Drops the white space outside strings. */
+export function messageLines(array: Buffer): Buffer {
+  const lines = Buffer.allocUnsafe(array.length);
+  let length = 0;
   let depth = 0;
   let isString = false;
-  const lines = array
-    .toString('utf8', 1, array.length - 1)
-    .replace(/\\.|["[\]{},]|\s+/g, (token) => {
-      if (token === '"') isString = !isString;
-      if (isString) return token;
-      if (token === '[' || token === '{') depth += 1;
-      if (token === ']' || token === '}') depth -= 1;
-      return token === ',' && depth === 0 ? '\n' : token.trim();
-    });
-  return `${lines}\n`;
+  let isEscaped = false;
+  for (let at = 1; at < array.length - 1; at++) {
+    let byte = array[at] ?? 0;
+    if (isEscaped) isEscaped = false;
+    else if (byte === ascii.quote) isString = !isString;
+    else if (isString) isEscaped = byte === ascii.backslash;
+    else if (byte <= ascii.space) continue;
+    else if (byte === ascii.openArray || byte === ascii.openObject) depth += 1;
+    else if (byte === ascii.closeArray || byte === ascii.closeObject) depth -= 1;
+    else if (byte === ascii.comma && depth === 0) byte = ascii.newline;
+    lines[length++] = byte;
+  }
+  lines[length++] = ascii.newline;
+  return lines.subarray(0, length);
 }
