@@ -1,10 +1,13 @@
 /** How `loglog status` and `loglog cursors` show the lag of consumers. */
 import { formatElapsed, formatSize } from '../../common/wording.js';
-import type { Consumers } from '../../client/checks/consumer-rows.js';
+import type { ConsumerRow, Consumers } from '../../client/checks/consumer-rows.js';
 import type { CursorLag } from '../../proto/cursor-lag.js';
 import { formatTable } from './output.js';
 
-export function lagCells({ lagBytes, oldestWaitMs }: CursorLag): string[] {
+/** `firstOffset` is set if retention has passed the cursor. Its consumer has stopped, so a lag would mislead. */
+export function lagCells(cursor: CursorLag & Pick<ConsumerRow, 'firstOffset'>): string[] {
+  const { lagBytes, oldestWaitMs, firstOffset } = cursor;
+  if (firstOffset !== undefined) return ['missed entries', '-'];
   return [formatSize(lagBytes), lagBytes === 0 ? '-' : formatElapsed(oldestWaitMs)];
 }
 
