@@ -309,6 +309,10 @@ export class Backend extends BackendWorker implements IQueueBackend {
     await (parts.length > 1 ? this.connection.takeTurn(addAll) : addAll(this.connection));
   }
 
+  /**
+   * Jobs wait in their order of arrival, so the search for old ones ends after `limit` that are too young. Redis examines
+   * only the first `limit` jobs. The other states are in an order that says nothing about age, or end the search themselves.
+   */
   async #clean(
     turn: Turn,
     state: JobState,
@@ -316,13 +320,15 @@ export class Backend extends BackendWorker implements IQueueBackend {
     limit = msMax,
   ): Promise<string[]> {
     const removed: string[] = [];
-    for (let after: string | undefined; removed.length < limit;) {
+    let keptLeft = state === 'waiting' && beforeMs !== undefined ? limit : Infinity;
+    for (let after: string | undefined; removed.length < limit && keptLeft > 0;) {
       const request = { queue: this.qualifiedName, state, beforeMs, after };
       const cleaned = await turn.write('clean', {
         ...request,
         limit: limit - removed.length,
       });
       removed.push(...cleaned.ids);
+      keptLeft -= cleaned.kept ?? 0;
       if ((after = cleaned.after) === undefined) break;
     }
     return removed;

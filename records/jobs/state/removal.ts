@@ -17,6 +17,7 @@ import { flowJobsMax } from '../../core/limits.js';
 import { queueOperation } from './queue-operation.js';
 import type { Queue } from './queue.js';
 import { Refusal } from '../../core/refusal.js';
+import { fifthVersion } from '../../core/versions.js';
 import { isNextIteration } from './scheduler-record.js';
 
 /** Deletes a job with its log and its list of children. Its parent and its deduplication ID are not affected. */
@@ -155,6 +156,8 @@ export interface Cleaned {
   readonly ids: readonly string[];
   /** The position to continue after, unless the state has been searched to its end. */
   readonly after?: string;
+  /** From version 5 on, with `after`: the number of jobs that were examined and left in place. */
+  readonly kept?: number;
 }
 
 /** Removes the jobs of a state that last changed at or before `beforeMs`; all of them without it. */
@@ -170,6 +173,7 @@ export const clean = queueOperation(
     const prefix = queue.key(state);
     const isByTime = state === 'completed' || state === 'failed';
     const ids: string[] = [];
+    let kept = 0;
     let key = after === undefined ? undefined : prefix + after;
     while (ids.length < limit && (key = transaction.nextKey(prefix, key)) !== undefined) {
       if (isByTime && numberAt(key, prefix.length).value > beforeMs) break;
@@ -179,9 +183,12 @@ export const clean = queueOperation(
         purgeJob(queue, job);
         ids.push(job.id);
       } else {
+        kept += 1;
         transaction.spend();
       }
-      if (transaction.isSpent) return { ids, after: key.slice(prefix.length) };
+      if (!transaction.isSpent) continue;
+      const cleaned = { ids, after: key.slice(prefix.length) };
+      return transaction.version < fifthVersion ? cleaned : { ...cleaned, kept };
     }
     return { ids };
   },
