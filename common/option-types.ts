@@ -106,9 +106,14 @@ export function checkOptions<Options extends object>(
   }
 }
 
+/** Twice the longest name. Longer text is not quoted in part either, because a part of a secret would not be masked. */
+const shownLengthMax = 2048;
+
 /** Short, for messages. */
 export function shown(value: unknown): string {
   if (typeof value === 'string' && value.includes('PRIVATE KEY')) return 'a private key';
+  if (typeof value === 'string' && value.length > shownLengthMax)
+    return `text of ${value.length} characters`;
   if (typeof value === 'string') return `'${printable(value)}'`;
   if (Array.isArray(value)) return 'an array';
   if (value instanceof Map) return 'a Map';

@@ -93,11 +93,12 @@ export class CommandCodec {
   /** Throws INVALID_ARGUMENT for a name that is empty or too long. `isChecked` applies to what it encodes. */
   constructor(name: string, { isChecked = false } = {}) {
     this.#isChecked = isChecked;
-    const bytes = Buffer.from(name);
-    if (bytes.length === 0 || bytes.length > machineNameBytesMax) {
-      const message = `name of a machine must have 1 to ${machineNameBytesMax} bytes, got ${bytes.length}`;
+    const length = Buffer.byteLength(name);
+    if (length === 0 || length > machineNameBytesMax) {
+      const message = `name of a machine must have 1 to ${machineNameBytesMax} bytes, got ${length}`;
       throw new LogLogError('INVALID_ARGUMENT', message);
     }
+    const bytes = Buffer.from(name);
     this.#start = Buffer.concat([magic, Buffer.of(bytes.length), bytes]);
     this.#advisoryStart = Buffer.concat([advisoryMagic, this.#start.subarray(magic.length)]);
   }

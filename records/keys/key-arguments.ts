@@ -26,7 +26,7 @@ export interface KeyOptions {
 
 const { ttlMs, keepTtl, expect, by, onCaughtUp, signal }: OptionTypes<KeyOptions> = {
   ttlMs: {
-    what: 'a positive number of milliseconds',
+    what: `a positive number of milliseconds up to ${msMax}, or Infinity`,
     accepts: (value) =>
       typeof value === 'number' && value > 0 && (value <= msMax || value === Infinity),
   },

@@ -313,9 +313,17 @@ export function checkReadOptions(options: StreamReadOptions): void {
     throw invalid('option before of read ends the read at an offset; omit it or follow');
 }
 
+/** The longest path, with every byte escaped. */
+const spellingLengthMax = 3 * textBytesMax;
+
+const listedPath = {
+  what: `text of at most ${spellingLengthMax} characters`,
+  accepts: (value: unknown) => typeof value === 'string' && value.length <= spellingLengthMax,
+};
+
 export const listTypes: OptionTypes<StreamListOptions> = {
-  prefix: optionTypes.text,
-  after: optionTypes.text,
+  prefix: listedPath,
+  after: listedPath,
   limit: optionTypes.limit,
 };
 
@@ -326,9 +334,11 @@ export function checkedPath(path: string): string {
       `a stream path must be a non-empty string without . or .. segments, got ${shown(path)}`,
     );
   }
-  const escaped = isPlainName(path)
-    ? path
-    : path.replace(/[^!-~]+|["#<>?\\\x60{}]/g, normalizedName);
+  // Escaping is slow, and never shortens a path.
+  const escaped =
+    path.length > textBytesMax || isPlainName(path)
+      ? path
+      : path.replace(/[^!-~]+|["#<>?\\\x60{}]/g, normalizedName);
   if (escaped.length <= textBytesMax) return escaped;
   throw invalid(`the stream path exceeds the limit of ${textBytesMax} bytes`);
 }
@@ -362,9 +372,11 @@ export function isRaw(content: StreamContent): content is string | Uint8Array {
 export function bodyOf(content: StreamContent): Buffer {
   if (typeof content === 'string') checkWellFormed(content);
   else if (types.isUint8Array(content)) checkAttached(content);
-  const body = streamAppends.copy(isRaw(content) ? content : jsonOf(content));
-  if (body.length <= appendBytesMax) return body;
-  const message = `the append has ${body.length} bytes, and the limit is ${appendBytesMax}; split it`;
+  const body = isRaw(content) ? content : jsonOf(content);
+  if (3 * body.length <= appendBytesMax) return streamAppends.copy(body);
+  const bytes = Buffer.byteLength(body);
+  if (bytes <= appendBytesMax) return streamAppends.copy(body);
+  const message = `the append has ${bytes} bytes, and the limit is ${appendBytesMax}; split it`;
   throw new LogLogError('ENTRY_TOO_LARGE', message, { limit: appendBytesMax });
 }
 

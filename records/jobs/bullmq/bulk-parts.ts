@@ -1,8 +1,8 @@
 /** Divides a bulk of jobs or flows into parts that each fit into one atomic operation. */
-import { callBytesMax } from '../../service/session.js';
+import { callBytesMax, callTooLarge } from '../../service/session.js';
 import { flowJobsMax } from '../../core/limits.js';
 import type { RequestOf } from '../../operations.js';
-import { invalidArgument } from './errors.js';
+import { errorFor, invalidArgument } from './errors.js';
 
 export type QueuedJob = RequestOf<'add'>['jobs'][number];
 
@@ -39,6 +39,9 @@ export function partsOf(jobs: readonly QueuedJob[]): Part[] {
       const message = `a flow may have at most ${flowJobsMax} jobs, got ${positions.length}; add further children with addBulk and the option parent`;
       throw invalidArgument(message, { limit: flowJobsMax });
     }
+    // The text alone is too long, so the flow is not encoded. The limit of a single job's field is lower, and is named instead.
+    if (positions.length > 1 && length - positions.length * fixedLength > callBytesMax)
+      throw errorFor(callTooLarge(), { command: 'addJob' });
     const last = parts.at(-1);
     if (
       last === undefined ||

@@ -10,11 +10,13 @@ import { callOf, resultOf } from '../../service/record-client.js';
 import { RecordOrder } from '../../service/record-order.js';
 import type { Session } from '../../service/session.js';
 import type { Call, OperationName, RequestOf, ResultOf } from '../../operations.js';
+import { operations } from '../../operations.js';
 import type { NotYet } from '../../core/operation.js';
 import type { Outcome } from '../../core/refusal.js';
+import { Refusal } from '../../core/refusal.js';
 import { awaitedJobsOf } from './awaited-jobs.js';
 import type { ErrorContext } from './errors.js';
-import { closedConnection, errorFor } from './errors.js';
+import { closedConnection, errorFor, invalidArgument } from './errors.js';
 import type { StartTimer } from './standing-waits.js';
 import { StandingWaits } from './standing-waits.js';
 
@@ -23,6 +25,16 @@ const farewellMs = 500;
 
 /** The calls are ordered across queues, because a flow changes several. */
 const wholeConnection = '';
+
+/** The machine repeats the check. Here it keeps an oversized request from being encoded, and from reaching the log. */
+function checkedCall<Name extends OperationName>(name: Name, request: RequestOf<Name>): Call {
+  try {
+    operations[name].check(request);
+  } catch (error) {
+    throw error instanceof Refusal ? invalidArgument(error.message) : error;
+  }
+  return callOf(name, request);
+}
 
 export class Connection extends EventEmitter {
   readonly client: RecordClient;
@@ -55,7 +67,7 @@ export class Connection extends EventEmitter {
     expectedBytes?: number,
   ): Promise<ResultOf<Name>> {
     if (this.#isClosed) throw closedConnection();
-    const sent = this.#order.write(wholeConnection, callOf(name, request), {
+    const sent = this.#order.write(wholeConnection, checkedCall(name, request), {
       source: this,
       expectedBytes,
     });
@@ -90,9 +102,10 @@ export class Connection extends EventEmitter {
     request: RequestOf<Name>,
   ): Promise<ResultOf<Name>> {
     if (this.#isClosed) throw closedConnection();
+    const call = checkedCall(name, request);
     this.#beginCall();
     try {
-      const outcome = await this.#order.read(wholeConnection, callOf(name, request));
+      const outcome = await this.#order.read(wholeConnection, call);
       if (outcome.refused !== 'needsWrite') return resultOf<Name>(outcome);
     } catch (error) {
       // During an outage, a check for stalled jobs outlives its worker, which would emit the failure.
