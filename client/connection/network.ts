@@ -1,6 +1,14 @@
 /** The resolver and sockets below a connection: gRPC, or the simulator. They have no timers of their own. */
-import type { LogLogError } from '../../proto/errors.js';
+import { LogLogError } from '../../proto/errors.js';
 import type { NodeApi } from '../../proto/methods.js';
+
+/** A connection has as many readers as its peer allows. HTTP/2 would queue a further one, and every later call behind it. */
+export class ConnectionFull extends LogLogError {
+  constructor(limit: number) {
+    const message = `too many readers follow logs on this connection, which allows ${limit}; end some, or use another client`;
+    super('RESOURCE_EXHAUSTED', message, { limit });
+  }
+}
 
 /** The stages of one dial, in order. `securing` is the TLS handshake, and `greeting` that of HTTP/2. */
 export type DialStage = 'resolving' | 'connecting' | 'securing' | 'greeting' | 'identifying';

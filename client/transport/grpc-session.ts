@@ -14,6 +14,7 @@ import { loglogMethods } from '../../proto/methods.js';
 import type { RelayReply, RelayRequest } from '../../proto/relay.js';
 import { decodeAnnouncement } from '../../proto/status-digest.js';
 import type { Session, SessionOwner } from '../connection/network.js';
+import { ConnectionFull } from '../connection/network.js';
 import { checkMs } from '../timing.js';
 import type { GrpcTransport } from './grpc-internals.js';
 import type { StreamHost } from './grpc-stream.js';
@@ -24,6 +25,9 @@ import type { CallEnding } from './relay-stream.js';
 import type { Channel, MessageStream, StreamHandlers } from './remote-service.js';
 import { remoteService } from './remote-service.js';
 import { SocketMeter } from './socket-meter.js';
+
+/** The streams of a connection that readers leave to other calls. */
+const reservedStreamsMax = 16;
 
 type TokenSource = () => string | undefined;
 
@@ -50,6 +54,7 @@ export class GrpcSession implements Session, Channel, StreamHost {
   readonly #meter: SocketMeter;
   readonly #relays: RelayCalls;
   #calls = 0;
+  #tails = 0;
   #hasEnded = false;
   #destroyReason: LogLogError | undefined;
 
@@ -148,11 +153,26 @@ export class GrpcSession implements Session, Channel, StreamHost {
     handlers: StreamHandlers,
   ): MessageStream<Request, Reply> {
     const onEnd = this.#track();
+    const isTail = method.path === loglogMethods.tail.path;
+    if (isTail) this.#tails += 1;
     const onClose = (error?: LogLogError): void => {
+      if (isTail) this.#tails -= 1;
       onEnd('lost');
       handlers.onClose(error);
     };
-    return this.#stream(method, { onClose }, this.#settings.currentToken);
+    const limit = isTail ? this.#tailsMax() : Infinity;
+    if (this.#tails <= limit) return this.#stream(method, { onClose }, this.#settings.currentToken);
+    const refused = new GrpcStream(method, { onClose }, this);
+    refused.start(() => {
+      throw new ConnectionFull(limit);
+    });
+    return refused;
+  }
+
+  #tailsMax(): number {
+    const { maxConcurrentStreams: streams = Infinity } =
+      this.#opened.transport.session.remoteSettings ?? {};
+    return streams - Math.min(reservedStreamsMax, Math.floor(streams / 8));
   }
 
   call<Request, Reply>(
