@@ -74,6 +74,37 @@ class Rewind {
   }
 }
 
+/** The entries of the next write. */
+class Group {
+  /** Whether it is the last entry of the backlog or of the limit, which is written alone. */
+  isFinal = false;
+  readonly #bytesMax: number;
+  readonly #entries: Entry[] = [];
+  #bytes = 0;
+
+  constructor(bytesMax: number) {
+    this.#bytesMax = bytesMax;
+  }
+
+  get length(): number {
+    return this.#entries.length;
+  }
+
+  join(entry: Entry, bytes: number, isFinal: boolean): boolean {
+    const isFull = this.isFinal || isFinal || this.#bytes + bytes > this.#bytesMax;
+    if (this.length > 0 && isFull) return false;
+    this.#entries.push(entry);
+    this.#bytes += bytes;
+    this.isFinal = isFinal;
+    return true;
+  }
+
+  take(): readonly Entry[] {
+    this.#bytes = 0;
+    return this.#entries.splice(0);
+  }
+}
+
 export async function tailCursor(tail: CursorTail): Promise<void> {
   const { client, cursor, range, output } = tail;
   const { from, since, last, follow = false, limit = Infinity, lineage, node } = range;
@@ -92,27 +123,15 @@ export async function tailCursor(tail: CursorTail): Promise<void> {
   let failure: Error | undefined;
   // A socket whose reader has left unread data behind is reset.
   const hasLeft = (): boolean => output.closed || systemCodeOf(failure) === 'ECONNRESET';
-  const groupBytesMax = output.isPipe ? pipeWriteBytesMax : fileWriteBytesMax;
-  let group: Entry[] = [];
-  let groupBytes = 0;
-  /** Whether the group is the last entry of the backlog or of the limit. That one is written alone. */
-  let isLast = false;
-  const joinGroup = (entry: Entry): boolean => {
-    const bytes = (group.length === 0 ? 0 : groupBytes) + tail.printedBytesOf(entry);
-    const isFinal = entry.end === backlogEnd || count + group.length + 1 === limit;
-    if (group.length > 0 && (isLast || isFinal || bytes > groupBytesMax)) return false;
-    group.push(entry);
-    groupBytes = bytes;
-    isLast = isFinal;
-    return true;
-  };
+  const group = new Group(output.isPipe ? pipeWriteBytesMax : fileWriteBytesMax);
+  const isFinal = ({ end }: Entry): boolean =>
+    end === backlogEnd || count + group.length + 1 === limit;
   const handler = async (): Promise<void> => {
-    const entries = group;
+    const entries = group.take();
     const end = entries.at(-1)?.end;
     if (end === undefined) return;
-    group = [];
     try {
-      if (isLast && delayMs() > 0) await sleep(clock, delayMs(), interrupted.signal);
+      if (group.isFinal && delayMs() > 0) await sleep(clock, delayMs(), interrupted.signal);
       await untilAborted(write(tail, entries), interrupted.signal);
       if (output.closed) throw new Error('the reader of the output has left');
     } catch (error) {
@@ -137,9 +156,9 @@ export async function tailCursor(tail: CursorTail): Promise<void> {
     onStart(offset, dataEnd) {
       rewind.begin(offset);
       backlogEnd = dataEnd;
-      group = [];
+      group.take();
     },
-    joinGroup,
+    joinGroup: (entry) => group.join(entry, tail.printedBytesOf(entry), isFinal(entry)),
     rewindTo: () => (hasLeft() ? rewind.take() : undefined),
   });
   try {
