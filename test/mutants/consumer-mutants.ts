@@ -16,7 +16,7 @@ export const consumerMutations: readonly Mutation[] = [
   breaks(consumer, 'failed-is-done', 'continues after a failed entry', [
     'await this.#retry(entry, delivery, error);',
     ';',
-    'Deliveries',
+    '#deliverPage',
   ]),
   breaks(consumer, 'aborted-is-done', 'counts an attempt that gave up at its signal', [
     'tenure.aborts !== aborts',
@@ -88,7 +88,7 @@ export const consumerMutations: readonly Mutation[] = [
   breaks(holder, 'expired-holder-continues', 'begins entries without a lease', [
     'await this.#tenure.renewed(signal);',
     ';',
-    'Deliveries',
+    '#pause',
   ]),
   breaks(holder, 'removed-cursor-recreated', 'begins again after its cursor was removed', [
     'if (this.#isRemoved) throw this.#removed();',
