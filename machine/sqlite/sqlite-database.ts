@@ -105,7 +105,7 @@ export function isCorruption(error: unknown): boolean {
 }
 
 /** Runs a call into SQLite, and may observe or prevent it. */
-export type Interceptor = (call: () => unknown) => unknown;
+export type Interceptor = (call: () => unknown, sql: string) => unknown;
 
 /** The methods that execute SQL, each with those of the object that it returns. */
 interface Methods {
@@ -122,13 +122,15 @@ export function interceptCalls(
   target: unknown,
   intercept: Interceptor,
   methods: Methods = executingMethods,
+  preparedSql?: string,
 ): void {
   for (const [name, ofResult] of Object.entries(methods)) {
     const original = Reflect.get(target as object, name) as (...values: unknown[]) => unknown;
     // Fails without throwing for the frozen iterators of better-sqlite3.
     Reflect.set(target as object, name, (...values: unknown[]): unknown => {
-      const result = intercept(() => original.apply(target, values));
-      interceptCalls(result, intercept, ofResult);
+      const sql = preparedSql ?? String(values[0]);
+      const result = intercept(() => original.apply(target, values), sql);
+      interceptCalls(result, intercept, ofResult, sql);
       return result;
     });
   }
