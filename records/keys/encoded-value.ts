@@ -9,3 +9,8 @@ export interface EncodedValue {
 export function valueBytes({ json, base64 = '' }: EncodedValue): number {
   return json === undefined ? Buffer.byteLength(base64, 'base64') : Buffer.byteLength(json);
 }
+
+/** The length of the encoded text, in UTF-16 code units. */
+export function lengthOf(value: EncodedValue | undefined): number {
+  return (value?.json ?? value?.base64 ?? '').length;
+}

@@ -1,5 +1,5 @@
 /** `keys.update`, and the signals of `keys`, on a simulated cluster. */
-import { contentionMsMax } from '../../records/keys/key-updates.js';
+import { contentionMsMax, roundLengthMax } from '../../records/keys/key-updates.js';
 import { simulated } from './simulated.js';
 
 const push =
@@ -18,6 +18,20 @@ simulated('concurrent updates of one process share a write, in their order', asy
   t.equal(process.jobs.keyUpdates.batches, 1);
   await process.keys.update('cart', (cart) => cart ?? []);
   t.equal(process.jobs.keyUpdates.batches, 1, 'an unchanged value is not written');
+});
+
+simulated('updates of a large value take several rounds, in their order', async (t, jobs) => {
+  const process = jobs.outside();
+  const padding = 'x'.repeat(roundLengthMax / 8);
+  await process.keys.set('cart', [padding]);
+  const items = Array.from({ length: 20 }, (_, index) => index);
+  const results = await Promise.all(items.map((item) => process.keys.update('cart', push(item))));
+  t.same(
+    results.map((list) => list.slice(1)),
+    items.map((item) => items.slice(0, item + 1)),
+  );
+  t.ok(JSON.stringify((await process.keys.get('cart'))?.value) === JSON.stringify(results.at(-1)));
+  t.equal(process.jobs.keyUpdates.batches, 3, 'eight updates fill a round');
 });
 
 simulated('an update keeps its place among the other calls on its key', async (t, jobs) => {
