@@ -7,7 +7,7 @@ import type { ListenAddress } from '../../common/listen.js';
 import { listen } from '../../common/listen.js';
 import type { NodeFacts, ThreadLink } from '../../embed/link/link.js';
 import { openGateway } from '../../embed/thread/gateway-link.js';
-import { logger, runThread, stopping } from '../../embed/thread/parent-thread.js';
+import { logger, runThread } from '../../embed/thread/parent-thread.js';
 import type { RequestHandler } from '../../index.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { FromNode } from '../../proto/port.js';
@@ -20,7 +20,7 @@ import type { HttpTask } from './http-threads.js';
 const drainMs = 1000;
 
 /** Sends `done` after each of its steps: starting, listening, opening the streams, and closing them. */
-async function serveHttp(task: HttpTask, link: ThreadLink): Promise<void> {
+async function serveHttp(task: HttpTask, link: ThreadLink, stopping: AbortSignal): Promise<void> {
   const { address, origins, usageMemory, limits, longPollMs } = task;
   limitThreadGarbage(limits.usedBytes.length);
   const [at, node] = [deferred<ListenAddress>(), deferred<NodeFacts>()];

@@ -2,10 +2,11 @@
 import { existsSync } from 'node:fs';
 import { deferred, Scope } from '../../common/call-scope.js';
 import type { Logger } from '../../common/logger.js';
-import { systemClock } from '../../common/system.js';
+import { backgroundTimers, systemClock } from '../../common/system.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
 import { packageVersion } from '../../proto/generated.js';
 import { resolveOptions } from '../../server/settings/options.js';
+import { IdleThreads } from '../thread/idle-threads.js';
 import {
   checkNotInNodeThread,
   retryWithoutPreloads,
@@ -29,6 +30,8 @@ export interface DirectorySettings {
   readonly hasThread: boolean;
   readonly isTemporary?: boolean;
 }
+
+const idleThreads = new IdleThreads(backgroundTimers);
 
 /** Leaves nothing open if it fails. */
 export async function attach(settings: DirectorySettings, logger: Logger): Promise<Attachment> {
@@ -89,6 +92,8 @@ function inWorker(plan: Plan, logger: Logger): Contender {
     nodeOptionsOf(plan).id ?? 'node',
     { plan },
     logger,
+    undefined,
+    plan.isTemporary === true ? idleThreads : undefined,
   ).releaseOnSignal();
 }
 

@@ -25,24 +25,27 @@ export const logger: Logger = {
   error: logAt('error'),
 };
 
-const running = new Scope(systemClock, 'the thread', {});
-
-/** Aborts when the parent calls `stop`. */
-export const stopping = running.signal;
-
-parentPort?.on('message', (request: StopRequest | typeof exitNotice) => {
-  if (request === exitNotice) return;
-  if (request.isTerminating) noteTermination();
-  running.abort(new LogLogError('SHUTTING_DOWN', 'the node has stopped'));
-});
-
-/** Runs the thread's program with the task and the link of `WorkerThread`. A failure makes the parent terminate the thread. */
+/**
+ * Runs the thread's program with each task and link of `WorkerThread`. `stopping` aborts when the parent calls `stop`. A
+ * failure makes the parent terminate the thread.
+ */
 export function runThread(
-  program: (task: never, link: Link<object, never>) => Promise<void>,
+  program: (task: never, link: Link<object, never>, stopping: AbortSignal) => Promise<void>,
 ): void {
-  program(task as never, portLink(task.port)).catch((error: unknown) =>
-    report({ type: 'stopped', error: plainError(explainMissingModule(asLogLogError(error))) }),
-  );
+  const run = (given: ThreadData['loglogTask']): Scope => {
+    const scope = new Scope(systemClock, 'the thread', {});
+    program(given as never, portLink(given.port), scope.signal).catch((error: unknown) =>
+      report({ type: 'stopped', error: plainError(explainMissingModule(asLogLogError(error))) }),
+    );
+    return scope;
+  };
+  let running = run(task);
+  parentPort?.on('message', (request: ThreadData | StopRequest | typeof exitNotice) => {
+    if (request === exitNotice) return;
+    if ('loglogTask' in request) return void (running = run(request.loglogTask));
+    if (request.isTerminating) noteTermination();
+    running.abort(new LogLogError('SHUTTING_DOWN', 'the node has stopped'));
+  });
 }
 
 export function report(message: ThreadReport): void {
