@@ -4,11 +4,12 @@
  */
 import type { Clock } from '../../common/clock.js';
 import { canonicalName } from '../../common/stream-names.js';
+import { DecodedJson } from '../../machine/store/decoded-values.js';
 import { ValueCache } from '../../machine/store/value-cache.js';
 import { LogLogError } from '../../proto/errors.js';
 import { asArray } from '../state/json-messages.js';
 import { hasCode, Rejected } from '../state/rejected.js';
-import { hasLimits, isJson, offsetIdAt, padded } from '../state/stream-record.js';
+import { hasLimits, isJson, offsetIdAt } from '../state/stream-record.js';
 import type { ReducerInput } from './lookup-operations.js';
 import type { Perform } from './operations.js';
 import type { Reducer, SavedState } from './reducer.js';
@@ -47,8 +48,8 @@ export class Reductions {
   #revision = 0;
   /** The definitions whose prefixes are recorded in the log. */
   #bound: string | undefined;
-  /** The last state of each stream: its padded position, its JSON, a line feed and its exact form, if any. */
-  readonly #cache = new ValueCache<string>(cacheBytesMax, () => false);
+  /** The last state of each stream. */
+  readonly #cache = new ValueCache<DecodedJson<Progress>>(cacheBytesMax, () => false);
 
   constructor(perform: Perform, clock: Clock, reducers: ReadonlyMap<string, Reducer | null>) {
     this.#perform = perform;
@@ -157,7 +158,7 @@ export class Reductions {
   async #reduce(reduction: Reduction, to: number): Promise<SavedState> {
     const { path, reducer, stream, lineage } = reduction;
     const key = `${this.#revision} ${reducer.version} ${lineage} ${stream.id} ${path}`;
-    const cached = this.#cached(key);
+    const cached = this.#cache.get(key)?.value;
     const isUsable =
       cached !== undefined && cached.position >= stream.start && cached.position <= to;
     const start = isUsable ? cached : startOf(reduction);
@@ -175,17 +176,10 @@ export class Reductions {
       from = position;
     }
     const saved = guarded(path, () => saveState(state));
+    const length = saved.state.length + (saved.exact?.length ?? 0);
     if (to > (cached?.position ?? 0))
-      this.#cache.set(key, `${padded(to)}${saved.state}\n${saved.exact ?? ''}`);
+      this.#cache.set(key, new DecodedJson({ ...saved, position: to }, length));
     return saved;
-  }
-
-  #cached(key: string): Progress | undefined {
-    const text = this.#cache.get(key);
-    if (text === undefined) return undefined;
-    const { length } = padded(0);
-    const [state = '', exact] = text.slice(length).split('\n');
-    return { position: Number(text.slice(0, length)), state, exact: exact || undefined };
   }
 }
 
