@@ -18,6 +18,10 @@ const skip = await findLibrary().then(
 
 type Apply = (command: Command<SqliteDatabase>) => unknown;
 
+interface TagStore {
+  run(sql: TemplateStringsArray): unknown;
+}
+
 /** Commands are SQL. With the prefix `try`, errors are caught and recorded. */
 const applySql: Apply = ({ command, store }) => {
   const sql = command.toString();
@@ -154,6 +158,17 @@ const scenarios: Record<string, Scenario> = {
     values: [1, 'caught', 2],
     stops: 1,
   },
+  'ROLLBACK through a tag store, where the library has one': {
+    apply(given) {
+      if (given.command.toString() !== 'undo') return applySql(given);
+      const store = given.store as SqliteDatabase & { createTagStore?(): TagStore };
+      const tags = store.createTagStore?.();
+      return tags && [tags.run`ROLLBACK`, tags.run`BEGIN`].length;
+    },
+    commands: around('undo'),
+    values: [1, 2],
+    stops: 0,
+  },
   'a command that rolls back and begins again': {
     commands: around(`${insert(7)}; ROLLBACK; BEGIN`),
     values: [1, 2],
@@ -212,6 +227,22 @@ t.test("a group waits for the application's own transaction", { skip }, async (t
   await clock.run(submitted);
   t.same(valuesIn(machine.store), [0, 1, 2]);
   await clock.run(machine.close());
+});
+
+t.test('a later command cannot finish a write that is still running', { skip }, async (t) => {
+  const running: Iterator<unknown>[] = [];
+  const { clock, machine, submitAll } = await started(t, ({ command, store }) => {
+    if (command.toString() === 'finish') return void running.pop()?.return?.();
+    const rows = store.prepare(`${insert(1)} RETURNING v`).iterate() as IterableIterator<unknown>;
+    running.push(rows);
+    return void rows.next();
+  });
+  const { applied } = machine;
+  const submitted = submitAll(['start', 'finish']).catch(() => undefined);
+  await clock.pass(1000);
+  for (const rows of running) rows.return?.();
+  t.equal(machine.applied, applied);
+  await clock.run(Promise.all([machine.close(), submitted]));
 });
 
 t.test('the commands before one that does not fit are applied', { skip }, async (t) => {
