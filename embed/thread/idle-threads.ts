@@ -8,6 +8,9 @@ import type { Clock } from '../../common/clock.js';
 export const idleThreadsMax = 4;
 export const idleMsMax = 3000;
 
+/** Bounds the memory that stopped nodes leave behind in a thread. */
+export const usesMax = 50;
+
 type IdleWorker = Pick<Worker, 'ref' | 'unref' | 'terminate'> & NodeJS.EventEmitter;
 
 interface Idle<Thread> {
@@ -21,7 +24,7 @@ export class IdleThreads<Thread extends IdleWorker = Worker> {
   readonly #timers: Pick<Clock, 'after'>;
   readonly #idle = new Set<Idle<Thread>>();
   /** A thread has a copy of the environment variables as they were at its start. */
-  readonly #environments = new WeakMap<Thread, string>();
+  readonly #histories = new WeakMap<Thread, { readonly environment: string; uses: number }>();
 
   constructor(timers: Pick<Clock, 'after'>) {
     this.#timers = timers;
@@ -31,13 +34,15 @@ export class IdleThreads<Thread extends IdleWorker = Worker> {
   take(environment: NodeJS.ProcessEnv, start: () => Thread): { worker: Thread; isNew: boolean } {
     const wanted = JSON.stringify(environment);
     for (const { worker, remove } of this.#idle) {
-      if (this.#environments.get(worker) !== wanted) continue;
+      const history = this.#histories.get(worker);
+      if (history?.environment !== wanted) continue;
+      history.uses += 1;
       remove();
       worker.ref();
       return { worker, isNew: false };
     }
     const worker = start();
-    this.#environments.set(worker, wanted);
+    this.#histories.set(worker, { environment: wanted, uses: 1 });
     return { worker, isNew: true };
   }
 
@@ -59,5 +64,6 @@ export class IdleThreads<Thread extends IdleWorker = Worker> {
     const timer = this.#timers.after(idleMsMax, end);
     this.#idle.add(idle);
     worker.on('error', end).on('exit', remove).unref();
+    if (this.#histories.get(worker)?.uses === usesMax) end();
   }
 }

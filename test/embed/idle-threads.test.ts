@@ -2,7 +2,7 @@
 import { EventEmitter } from 'node:events';
 import { mock } from 'node:test';
 import t from 'tap';
-import { idleMsMax, IdleThreads, idleThreadsMax } from '../../embed/thread/idle-threads.js';
+import { idleMsMax, IdleThreads, idleThreadsMax, usesMax } from '../../embed/thread/idle-threads.js';
 import { open } from '../../index.js';
 import { VirtualClock } from '../../testing/virtual-clock.js';
 
@@ -50,6 +50,15 @@ t.test('idle threads are limited in number and time', async (t) => {
   t.equal(terminated(), 1);
   await clock.pass(idleMsMax + 1);
   t.equal(terminated(), workers.length);
+});
+
+t.test('a thread is replaced after a limited number of uses', async (t) => {
+  const { threads, take } = pool();
+  const worker = take();
+  let uses = 0;
+  do threads.add(worker);
+  while ((uses += 1) <= usesMax && take() === worker);
+  t.same([uses, worker.state], [usesMax, 'terminated']);
 });
 
 t.test('a thread that fails or exits while idle is not reused', async (t) => {
