@@ -2,7 +2,12 @@
 // An entry is the beginning of a path below test/, so a new file does not move any other.
 
 /** These change or measure the whole process. */
-const alone = ['cli/output.test', 'embed/idle-threads.test', 'server/api/flow-control.test', 'server/observe/tracing.test'];
+const alone = [
+  'cli/output.test',
+  'embed/idle-threads.test',
+  'server/api/flow-control.test',
+  'server/observe/tracing.test',
+];
 
 /** Longest first. Three run at a time, because some often wait. A file is in the group with its longest entry. */
 const groups = {

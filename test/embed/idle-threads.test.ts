@@ -2,7 +2,12 @@
 import { EventEmitter } from 'node:events';
 import { mock } from 'node:test';
 import t from 'tap';
-import { idleMsMax, IdleThreads, idleThreadsMax, usesMax } from '../../embed/thread/idle-threads.js';
+import {
+  idleMsMax,
+  IdleThreads,
+  idleThreadsMax,
+  usesMax,
+} from '../../embed/thread/idle-threads.js';
 import { open } from '../../index.js';
 import { VirtualClock } from '../../testing/virtual-clock.js';
 
