@@ -1,4 +1,5 @@
 /** Where a machine keeps its state, and what that state reflects. */
+import { internal } from '../../client/internal.js';
 import type { LogLogError } from '../../proto/errors.js';
 
 /** The machine's own data, which a store saves atomically with the applied offset. */
@@ -80,4 +81,23 @@ export interface StateStore<State> {
   flush(): Promise<void>;
   /** Releases the store's files. The machine calls this when it is closed. */
   close(): Promise<void>;
+}
+
+/** Lets the applier commit several commands together. */
+export interface CommandGroups {
+  /** Whether a group may begin now. */
+  isAllowed(): boolean;
+  /**
+   * Within `transact`, applies one or more of the commands, and returns their results. If this or the commit fails, the
+   * cause may be the grouping, so the commands must then be applied one by one.
+   */
+  apply<Command extends { readonly end: number }, Result>(
+    commands: Iterable<Command>,
+    apply: (command: Command) => Result,
+  ): Result[];
+}
+
+/** Only the SQLite store has groups. */
+export function groupsOf(store: StateStore<unknown>): CommandGroups | undefined {
+  return (store as { readonly [internal]?: CommandGroups })[internal];
 }

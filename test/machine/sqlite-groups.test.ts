@@ -237,11 +237,10 @@ t.test('a later command cannot finish a write that is still running', { skip }, 
     running.push(rows);
     return void rows.next();
   });
-  const { applied } = machine;
   const submitted = submitAll(['start', 'finish']).catch(() => undefined);
   await clock.pass(1000);
   for (const rows of running) rows.return?.();
-  t.equal(machine.applied, applied);
+  t.same(valuesIn(machine.store), []);
   await clock.run(Promise.all([machine.close(), submitted]));
 });
 
