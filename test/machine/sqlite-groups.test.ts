@@ -55,7 +55,7 @@ async function started(t: Test, apply = applySql, schema = '') {
         logger: quiet,
         async store(owner) {
           const store = await simulatedSqlite(clock, join(directory, name))(owner);
-          const { exec } = store.state;
+          const exec = store.state.exec.bind(store.state);
           store.state.exec = (sql) => (sql === 'COMMIT' && commits.push(store.applied), exec(sql));
           return store;
         },
@@ -263,7 +263,7 @@ for (const [cause, errcode, values] of [
   t.test(`a commit that fails with ${cause}`, { skip }, async (t) => {
     const { clock, machine, submitAll } = await started(t);
     const { store } = machine;
-    const { exec } = store;
+    const exec = store.exec.bind(store);
     store.exec = (sql) => {
       if (sql !== 'COMMIT') return exec(sql);
       store.exec = exec;
