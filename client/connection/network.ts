@@ -1,9 +1,14 @@
 /** The resolver and sockets below a connection: gRPC, or the simulator. They have no timers of their own. */
+import { identifyAcrossCopies } from '../../proto/copies.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { NodeApi } from '../../proto/methods.js';
 
 /** A connection has as many readers as its peer allows. HTTP/2 would queue a further one, and every later call behind it. */
 export class ConnectionFull extends LogLogError {
+  static {
+    identifyAcrossCopies(this, 'ConnectionFull');
+  }
+
   constructor(limit: number) {
     const message = `too many readers follow logs on this connection, which allows ${limit}; end some, or use another client`;
     super('RESOURCE_EXHAUSTED', message, { limit });

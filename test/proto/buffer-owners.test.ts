@@ -47,7 +47,7 @@ t.test('no other module detaches a buffer, except copies for another thread', as
   t.same(matching(/[bB]uffer\b.*\.transfer|transferToFixedLength|transfer: \[|type: 'bytes'/), [
     'proto/buffer-owners.ts',
   ]);
-  const posting = matching(/postMessage\(.*, (\[|buffers)/);
+  const posting = matching(/postMessage\(.*, (\[(?!port\d\])|buffers)/);
   t.same(
     posting.filter((path) => !readText(path).includes('= transferable(')),
     [],
