@@ -137,13 +137,18 @@ const scenarios: Record<string, Scenario> = {
   },
   'OR ROLLBACK that apply catches': {
     commands: around('try INSERT OR ROLLBACK INTO t VALUES (1)'),
-    values: [1, 'caught', 2],
+    values: [1, 2],
     stops: 1,
+  },
+  'OR ABORT that apply catches': {
+    commands: around('try INSERT OR ABORT INTO t VALUES (1)'),
+    values: [1, 'caught', 2],
+    stops: 0,
   },
   'ON CONFLICT ROLLBACK that apply catches': {
     schema: 'CREATE TABLE c (v NOT NULL ON CONFLICT ROLLBACK)',
     commands: around('try INSERT INTO c VALUES (NULL)'),
-    values: [1, 'caught', 2],
+    values: [1, 2],
     stops: 1,
   },
   'RAISE(ROLLBACK)': {
@@ -155,7 +160,7 @@ const scenarios: Record<string, Scenario> = {
   'RAISE(ROLLBACK) in a temporary trigger, which apply catches': {
     prepare: (database) => void database.exec(`CREATE TEMP ${trigger}`),
     commands: around(`try ${insert(9)}`),
-    values: [1, 'caught', 2],
+    values: [1, 2],
     stops: 1,
   },
   'ROLLBACK through a tag store, where the library has one': {
@@ -201,6 +206,25 @@ for (const [name, scenario] of Object.entries(scenarios)) {
     t.strictSame([together.values, together.stops.length], [scenario.values, scenario.stops]);
   });
 }
+
+t.test('a command that ignores its rollback is not recorded as applied', { skip }, async (t) => {
+  const ignoreErrors: Apply = ({ command, store }) => {
+    for (const sql of command.toString().split(';')) {
+      try {
+        store.exec(sql);
+      } catch {
+        // The next statement runs anyway.
+      }
+    }
+  };
+  const { clock, machine, open } = await started(t, ignoreErrors);
+  const stop = { code: 'MACHINE_STOPPED', message: /rolled back the whole command.*UNIQUE/ };
+  const command = `${insert(1)}; INSERT OR ROLLBACK INTO t VALUES (1); ${insert(2)}`;
+  await t.rejects(clock.run(machine.submit(command)), stop);
+  t.same(valuesIn(machine.store), []);
+  await clock.run(machine.close());
+  await t.rejects(open('first', ignoreErrors), stop, 'a restart stops at it again');
+});
 
 t.test('commands share a commit, which precedes their results', { skip }, async (t) => {
   const { clock, machine, path, commits } = await started(t);
