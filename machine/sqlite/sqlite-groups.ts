@@ -30,17 +30,27 @@ export function schemaAllowsGroups(database: SqliteDatabase): boolean {
   });
 }
 
-/** Returns a test for whether the last command has left anything for the commit to check. */
-export function prepareSettledCheck(database: SqliteDatabase): () => boolean {
+/** Encloses one command of a group. */
+interface Savepoint {
+  begin(): void;
+  rollBack(): void;
+  /** Returns false if the command has left anything for the commit to check. */
+  release(): boolean;
+}
+
+export function prepareSavepoint(database: SqliteDatabase): Savepoint {
   const [deferral, save, release] = [
     'PRAGMA defer_foreign_keys',
     'SAVEPOINT loglog',
     'RELEASE loglog',
   ].map((sql) => database.prepare(sql)) as [SqliteStatement, SqliteStatement, SqliteStatement];
-  return () => {
-    // Like a commit, a savepoint fails while a write statement is running.
-    save.run();
-    release.run();
-    return Number(Object.values(deferral.get() as object)[0]) === 0;
+  return {
+    begin: () => void save.run(),
+    rollBack: () => void database.exec('ROLLBACK TO loglog'),
+    release() {
+      // Like a commit, this fails while a write statement is running.
+      release.run();
+      return Number(Object.values(deferral.get() as object)[0]) === 0;
+    },
   };
 }

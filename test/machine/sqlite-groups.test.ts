@@ -226,6 +226,35 @@ t.test('a command that ignores its rollback is not recorded as applied', { skip 
   await t.rejects(open('first', ignoreErrors), stop, 'a restart stops at it again');
 });
 
+for (const [cause, last] of [
+  ['a savepoint', 'SAVEPOINT s; RELEASE s'],
+  ['a keyword in a literal', "SELECT 'commit'"],
+  ['a failure', insert(0)],
+] as const) {
+  t.test(`${cause} does not repeat the earlier commands of its group`, { skip }, async (t) => {
+    const calls: string[] = [];
+    const { clock, machine, submitAll } = await started(t, (given) => {
+      calls.push(given.command.toString());
+      return applySql(given);
+    });
+    await clock.run(submitAll([...inserts(3), last]).catch(codeOf));
+    t.same(calls, [...inserts(3), last, last]);
+    t.same(valuesIn(machine.store), [0, 1, 2]);
+    await clock.run(machine.close());
+  });
+}
+
+t.test('commands that all use savepoints run once each', { skip }, async (t) => {
+  let calls = 0;
+  const { clock, machine, submitAll } = await started(t, (given) => {
+    calls += 1;
+    return applySql(given);
+  });
+  await clock.run(submitAll(inserts(3).map((sql) => `SAVEPOINT s; ${sql}; RELEASE s`)));
+  t.same([calls, valuesIn(machine.store)], [3, [0, 1, 2]]);
+  await clock.run(machine.close());
+});
+
 t.test('commands share a commit, which precedes their results', { skip }, async (t) => {
   const { clock, machine, path, commits } = await started(t);
   const other = new (await findLibrary())(path);
