@@ -18,6 +18,13 @@ t.test('further followers are refused, and other calls continue', async (t) => {
   }
   await using client = await connect(address);
   await client.append('a');
+  const readAll = async (): Promise<number> => {
+    let count = 0;
+    for await (const _ of client.read()) count += 1;
+    return count;
+  };
+  const counts = await Promise.all(Array.from({ length: 1300 }, readAll));
+  t.same(new Set(counts), new Set([1]), 'reads that end wait for each other');
   const follow = () => client.read({ follow: true })[Symbol.asyncIterator]();
   const followers = Array.from({ length: 1008 }, follow);
   await Promise.all(followers.map((follower) => follower.next()));
@@ -25,6 +32,8 @@ t.test('further followers are refused, and other calls continue', async (t) => {
     code: 'RESOURCE_EXHAUSTED',
     message: /too many readers.* allows 1008/,
   });
+  const refused = Array.from({ length: 5 }, readAll);
+  await Promise.all(refused.map((read) => t.rejects(read, { code: 'RESOURCE_EXHAUSTED' })));
   const { end } = await client.append('b');
   t.equal((await client.end()).dataEnd, end);
   await followers.pop()?.return?.();
