@@ -255,6 +255,16 @@ t.test('commands that all use savepoints run once each', { skip }, async (t) => 
   await clock.run(machine.close());
 });
 
+t.test('nor is a command that ends its transaction itself', { skip }, async (t) => {
+  for (const end of ['ROLLBACK', 'COMMIT']) {
+    const { clock, machine, open } = await started(t);
+    const stop = { code: 'MACHINE_STOPPED', message: /must not run COMMIT or ROLLBACK/ };
+    await t.rejects(clock.run(machine.submit(end)), stop);
+    await clock.run(machine.close());
+    await t.rejects(open('first', applySql), stop, 'a restart stops at it again');
+  }
+});
+
 t.test('commands share a commit, which precedes their results', { skip }, async (t) => {
   const { clock, machine, path, commits } = await started(t);
   const other = new (await findLibrary())(path);
