@@ -62,9 +62,14 @@ const pauseTimes = { first: 2, max: 64 } as const;
 const trialCostMax = 0.02;
 export const pauseMsMax = 120_000;
 
-/** The leader forwards only complete bodies. Splitting the backlog keeps its link and the client's busy. */
-const pipelineBatches = 8;
-const pipelineBatchBytesMin = 32 * 1024;
+/**
+ * The backlog is split into batches, so that the links stay busy while one is synced and acknowledged. It takes more of
+ * them if the leader forwards, which it does only with complete bodies.
+ */
+const pipelines = {
+  direct: { batches: 4, batchBytesMin: 128 * 1024 },
+  forwarded: { batches: 8, batchBytesMin: 32 * 1024 },
+} as const;
 
 /** What `acknowledged` needs to know of a batch. */
 export interface Upload {
@@ -132,9 +137,11 @@ export class FanOut {
 
   /** Entries are packed into batches of at most this size. */
   get batchBytesMax(): number {
-    if (this.level === 'all') return Infinity;
+    // Without a sample, no body may have crossed a link.
+    if (this.level === 'all' && this.#backlogBytesBefore === 0) return Infinity;
+    const { batches, batchBytesMin } = pipelines[this.level === 'all' ? 'direct' : 'forwarded'];
     const backlogBytes = Math.max(this.#backlogBytes, this.#backlogBytesBefore);
-    return Math.max(pipelineBatchBytesMin, Math.ceil(backlogBytes / pipelineBatches));
+    return Math.max(batchBytesMin, Math.ceil(backlogBytes / batches));
   }
 
   /** The followers that get the next body. They take turns, so that none falls behind the others. */

@@ -215,3 +215,11 @@ t.test('followers on loopback always get the body', async (t) => {
   const { last } = await writeSlowly(fake);
   t.same(new Set(last.map(({ stagedAt }) => stagedAt.join())), new Set(['n2,n3']));
 });
+
+t.test('the backlog is split once bodies are known to cross a link', async (t) => {
+  const model = new Model(4, 100);
+  t.equal(model.fanOut.batchBytesMax, Infinity);
+  await model.run(10_000);
+  t.equal(model.fanOut.level, 'all');
+  t.equal(model.fanOut.batchBytesMax, batchBytes / 4);
+});
