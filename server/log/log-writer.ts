@@ -233,7 +233,10 @@ export class Writer {
       this.#open = undefined;
     }
     const start = this.#issued;
-    const created = await space.retry(() => OpenSegment.create(this.#segmentOptions(), start));
+    const previousBytes = start.offset - (open?.baseOffset ?? start.offset);
+    const created = await space.retry(() =>
+      OpenSegment.create(this.#segmentOptions(), start, previousBytes),
+    );
     this.#open = created;
     this.#bases.push(start.offset);
     return created;

@@ -219,17 +219,20 @@ t.test(
 
 t.test('a quiet log preallocates little, and a busy one as far as it may', async (t) => {
   const disk = new MemoryDisk();
-  const sizes = { segmentBytesMax: 64 * 2 ** 20, preallocateBytes: 8 * 2 ** 20 };
+  const sizes = { segmentBytesMax: 16 * 2 ** 20, preallocateBytes: 8 * 2 ** 20 };
   const batches = new Batches();
   const { log, told } = await openLog(disk, sizes);
   const spareAfter = async (entryBytes: number): Promise<number> => {
     log.append([batches.next(entryBytes)]);
     await told.durableUpTo(batches.endOffset);
     await setImmediate();
-    const [name] = await disk.list(`${directory}/log`);
-    return (disk.contentOf(`${directory}/log/${name}`)?.length ?? NaN) - batches.endOffset;
+    const names = await disk.list(`${directory}/log`);
+    const lengths = names.map((name) => disk.contentOf(`${directory}/log/${name}`)?.length ?? NaN);
+    return lengths.reduce((sum, length) => sum + length) - batches.endOffset;
   };
   t.ok((await spareAfter(100)) < 600_000);
   t.ok((await spareAfter(3 * 2 ** 20)) > 7 * 2 ** 20);
+  await spareAfter(13 * 2 ** 20 - 1000);
+  t.ok((await spareAfter(1000)) > 7 * 2 ** 20, 'also at the start of its next segment');
   await log.close();
 });
