@@ -66,7 +66,7 @@ t.test('on one instance', async (t) => {
         /id .* at most 1024/,
         /priority must/,
         /Unicode/,
-        /15728640/,
+        /data .* at most 4194304 bytes, got 16777218/,
         '1',
       ],
     );

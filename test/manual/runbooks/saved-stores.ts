@@ -6,13 +6,16 @@ import { headKey, keyPrefix } from '../../../machine/level/level-records.js';
 /** Empty if the store does not exist yet, or LevelDB has just replaced a file. */
 export async function savedContent(
   directory: string,
-): Promise<{ applied: number; keys: string[] }> {
+): Promise<{ applied: number; hasOwner: boolean; keys: string[] }> {
   try {
     const reader = await LevelReader.open(directory);
-    const { applied = 0 } = JSON.parse(reader.get(headKey)?.toString() ?? '{}') as Partial<Head>;
-    return { applied, keys: Array.from(reader.entries(keyPrefix), ([key]) => key) };
+    const { applied = 0, owner } = JSON.parse(
+      reader.get(headKey)?.toString() ?? '{}',
+    ) as Partial<Head>;
+    const keys = Array.from(reader.entries(keyPrefix), ([key]) => key);
+    return { applied, hasOwner: owner !== undefined, keys };
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
-    return { applied: 0, keys: [] };
+    return { applied: 0, hasOwner: false, keys: [] };
   }
 }

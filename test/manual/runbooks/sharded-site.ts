@@ -32,7 +32,13 @@ export async function startSharded(t: Test, count: number): Promise<Deployment> 
     const { status } = await fetch(urlOf(site, path), request);
     if (status !== 201) throw new Error(`creating ${path} has status ${status}`);
   }
-  for (const id of site.ids) await untilStreamsSaved(site, id, paths);
+  for (const id of site.ids) {
+    await untilStreamsSaved(site, id, paths);
+    await until(`the store of the empty shard on ${id}`, async () => {
+      const stores = await Promise.all(shardPathsOf(site, id).map(savedContent));
+      return stores.length === 4 && stores.every(({ hasOwner }) => hasOwner);
+    });
+  }
   return site;
 }
 
@@ -44,8 +50,7 @@ export function untilStreamsSaved(
 ): Promise<void> {
   const root = site.path(`${id}/data/streams`);
   return until(`the stores of ${id}`, async () => {
-    const shards = shardStoresOf(site, id).map((name) => `${root}/shards/${name}`);
-    const stores = await Promise.all([root, ...shards].map(savedContent));
+    const stores = await Promise.all([root, ...shardPathsOf(site, id)].map(savedContent));
     const keys = stores.flatMap((store) => store.keys);
     return wanted.every((path) => keys.some((key) => key.endsWith(path)));
   });
@@ -68,6 +73,10 @@ export async function logNamed(
 
 export function shardStoresOf(site: Deployment, id: string): string[] {
   return readdirSync(site.path(`${id}/data/streams/shards`));
+}
+
+function shardPathsOf(site: Deployment, id: string): string[] {
+  return shardStoresOf(site, id).map((name) => site.path(`${id}/data/streams/shards/${name}`));
 }
 
 /** Waits until `loglog status` fails with this in its output, and returns the output. */
