@@ -1,5 +1,4 @@
 /** Bounds the memory of `loglog serve`, although the flags of v8.ts let its heap grow tenfold between collections. */
-import { PerformanceObserver } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 
@@ -30,6 +29,7 @@ const compactedBytesMax = 48 * 2 ** 20;
 /** An ordinary load also fills and empties the heap, and must not pay for a compaction each time. */
 const compactionIntervalMs = 10_000;
 const intervalMs = 25;
+const idleIntervalMs = 200;
 const quietChecksMax = 8;
 
 type Collect = (options?: object) => void;
@@ -40,7 +40,7 @@ export function limitGarbage(): void {
   const checks = [garbageCheck(collect), newBuffersCheck(collect), freePagesCheck(collect)];
   const options = [...process.execArgv, process.env.NODE_OPTIONS ?? ''];
   if (!options.some((option) => /semi.space/.test(option))) checks.push(youngGenerationCheck());
-  repeatWhileAllocating(() => checks.forEach((check) => check()));
+  repeat(() => checks.forEach((check) => check()));
 }
 
 /**
@@ -49,28 +49,25 @@ export function limitGarbage(): void {
  */
 export function limitThreadGarbage(threads: number): void {
   const collect = runInNewContext('gc') as Collect;
-  repeatWhileAllocating(garbageCheck(collect, 0.5 / threads, 0.5));
+  repeat(garbageCheck(collect, 0.5 / threads, 0.5));
 }
 
-/** An idle thread does not poll. A burst of allocations soon causes a minor collection, which resumes the checks. */
-function repeatWhileAllocating(check: () => void): void {
+/**
+ * An idle thread checks less often. It cannot wait for V8's next collection instead: large buffers cause none until so many
+ * have accumulated that the first check needs a major one.
+ */
+function repeat(check: () => void): void {
   let usedBytes = 0;
   let quietChecks = 0;
-  const observer = new PerformanceObserver(() => {
-    observer.disconnect();
-    quietChecks = 0;
-    step();
-  });
   const step = (): void => {
     check();
     const { used_heap_size: heapBytes, external_memory: bufferBytes } = getHeapStatistics();
     quietChecks =
       Math.abs(heapBytes + bufferBytes - usedBytes) < busy.bytesMin ? quietChecks + 1 : 0;
     usedBytes = heapBytes + bufferBytes;
-    if (quietChecks < quietChecksMax) timer.refresh();
-    else observer.observe({ type: 'gc' });
+    setTimeout(step, quietChecks < quietChecksMax ? intervalMs : idleIntervalMs).unref();
   };
-  const timer = setTimeout(step, intervalMs).unref();
+  setTimeout(step, intervalMs).unref();
 }
 
 /**

@@ -128,26 +128,23 @@ t.test('a node frees short-lived buffers long before a major collection is due',
   t.ok(peak < 56 * 2 ** 20, `buffers peaked at ${peak} bytes`);
 });
 
-t.test('an idle node stops its checks, and a collection resumes them', async (t) => {
+t.test('an idle node checks less often, until its buffers grow', async (t) => {
   const module = new URL('../../cli/shared/garbage.js', import.meta.url).href;
   const program = `
     import { syncBuiltinESMExports } from 'node:module';
-    import { setTimeout as sleep } from 'node:timers/promises';
     import v8 from 'node:v8';
     import { limitGarbage } from '${module}';
-    let calls = 0;
-    v8.getHeapStatistics = () => (calls++, { external_memory: 0, used_heap_size: 0 });
+    let bytes = 0;
+    v8.getHeapStatistics = () => ({ external_memory: bytes, used_heap_size: 0 });
     syncBuiltinESMExports();
+    let timer;
+    globalThis.setTimeout = (step, delayMs) => (timer = { step, delayMs, unref() {} });
     limitGarbage();
-    let idle;
-    do {
-      idle = calls;
-      await sleep(100);
-    } while (calls > idle);
-    gc();
-    while (calls === idle) await sleep(10);
-    console.log('resumed');`;
-  const args = ['--expose-gc', '--input-type=module', '--eval', program];
-  const { stdout } = spawnSync(process.execPath, args, { env: {}, timeout: 30_000 });
-  t.equal(stdout.toString(), 'resumed\n');
+    for (let i = 0; i < 20; i += 1) timer.step();
+    const idleMs = timer.delayMs;
+    bytes = 2 ** 20;
+    timer.step();
+    process.stdout.write([idleMs, timer.delayMs].join());`;
+  const args = ['--input-type=module', '--eval', program];
+  t.equal(spawnSync(process.execPath, args, { env: {} }).stdout.toString(), '200,25');
 });
