@@ -15,7 +15,6 @@ const longestFirst = [
   'project/package.',
   'compat/',
   'streams/conformance.',
-  'system/',
   'manual/',
   'records/',
   'embed/',
@@ -29,11 +28,11 @@ const longestFirst = [
 /** @typedef {import('./run-tap.mjs').TestProcess & { replayed?: FailedSeed }} TestProcess */
 /** @typedef {{ name: string, jobs: number, processes: TestProcess[] }} Phase */
 
-/** How many processes of each phase run at a time. Real clusters often wait, but PM2 needs both cores. */
-const jobsByPhase = { simulations: 2, 'real processes': 3, PM2: 1 };
-
-/** The quick size has less load, but the same timeouts and leases to wait for. */
-const quickJobsByPhase = { ...jobsByPhase, 'real processes': 4 };
+/**
+ * How many processes of each phase run at a time. Real clusters often wait, but a system test keeps five or more processes
+ * busy, and PM2 needs both cores. With more, a call can miss its deadline for lack of CPU time alone.
+ */
+const jobsByPhase = { simulations: 2, 'system tests': 2, 'real processes': 3, PM2: 1 };
 
 /** @param {string} file */
 const isFast = (file) => file.endsWith('.test.js');
@@ -41,7 +40,8 @@ const isFast = (file) => file.endsWith('.test.js');
 /** @type {(file: string) => keyof typeof jobsByPhase} */
 function phaseOf(file) {
   if (isFast(file) || matches(file, 'simulation/')) return 'simulations';
-  return file.includes('/pm2/') ? 'PM2' : 'real processes';
+  if (file.includes('/pm2/')) return 'PM2';
+  return matches(file, 'system/') ? 'system tests' : 'real processes';
 }
 
 /** @param {TestProcess} testProcess */
@@ -80,10 +80,10 @@ export function replayOf(failed) {
   };
 }
 
-/** @type {(processes: TestProcess[], isQuick?: boolean) => Phase[]} */
-export function phasesOf(processes, isQuick = false) {
+/** @type {(processes: TestProcess[]) => Phase[]} */
+export function phasesOf(processes) {
   const ordered = processes.toSorted((a, b) => rankOf(a) - rankOf(b));
-  const phases = Object.entries(isQuick ? quickJobsByPhase : jobsByPhase).map(([name, jobs]) => ({
+  const phases = Object.entries(jobsByPhase).map(([name, jobs]) => ({
     name,
     jobs,
     processes: ordered

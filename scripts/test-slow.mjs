@@ -59,14 +59,11 @@ function selectPhases() {
   const failedSeeds = isSeededOnly ? [] : readFailedSeeds(join(root, failedSeedsFile));
   // The gate omits a folder that the coverage runs, but the coverage replays no seeds.
   const named = splitArguments(commandLine.filter((each) => !each.startsWith('--omit=')));
-  return phasesOf(
-    [
-      ...given.map(ownProcess),
-      ...[...slow, ...seeded].filter(isInFolders).map(seededProcess),
-      ...failedSeeds.filter(({ file }) => named.isInFolders(file)).map(replayOf),
-    ],
-    isQuick,
-  );
+  return phasesOf([
+    ...given.map(ownProcess),
+    ...[...slow, ...seeded].filter(isInFolders).map(seededProcess),
+    ...failedSeeds.filter(({ file }) => named.isInFolders(file)).map(replayOf),
+  ]);
 }
 
 /** @type {(run: SeededRun, words: string[]) => string} */
@@ -108,13 +105,15 @@ function runPhase({ name, jobs, processes }, env, isBackground = false) {
  * @type {(phases: Phase[], env: NodeJS.ProcessEnv) => Promise<boolean>}
  */
 async function runPhases(phases, env) {
-  const [first, second, ...later] = phases;
-  const overlaps = isQuick && second?.name === 'real processes' && !printsDirectly(tapOptions);
-  const results = overlaps
-    ? await Promise.all([runPhase(first, env, true), runPhase(second, env)])
-    : [];
-  for (const phase of overlaps ? later : phases) results.push(await runPhase(phase, env));
-  return results.every(Boolean);
+  const [first, ...later] = phases;
+  const overlaps =
+    isQuick && first.name === 'simulations' && later.length > 0 && !printsDirectly(tapOptions);
+  const results = overlaps ? [runPhase(first, env, true)] : [];
+  for (const phase of overlaps ? later : phases) {
+    if (phase.name === 'PM2') await Promise.all(results);
+    results.push(Promise.resolve(await runPhase(phase, env)));
+  }
+  return (await Promise.all(results)).every(Boolean);
 }
 
 /** @param {Phase[]} phases */
