@@ -1,6 +1,6 @@
 /** `client.logs`: the administration of named logs. */
 import type { OptionTypes } from '../common/option-types.js';
-import { checkOptions, optionTypes, shown } from '../common/option-types.js';
+import { checkLengths, checkOptions, optionTypes, shown } from '../common/option-types.js';
 import { LogLogError } from '../proto/errors.js';
 import type { ListLogsReply, LogInfo, LogRetention } from '../proto/logs.js';
 import { allLogs } from '../proto/logs.js';
@@ -100,6 +100,7 @@ export class Logs {
    */
   async create(name: string, options: CreateLogOptions = {}): Promise<LogInfo> {
     checkOptions('create', options, createTypes);
+    checkLengths('create', options.nodes ?? []);
     checkOptions('retention', options.retention ?? {}, retentionTypes);
     const { timeoutMs, signal, ...settings } = options;
     const log = await this.#within('creating the log', { timeoutMs, signal }, (aborted) =>
@@ -163,6 +164,7 @@ export class Logs {
     options: MoveLogOptions = {},
   ): Promise<LogInfo> {
     checkOptions('move', { nodes }, { nodes: nodeList }, ['nodes']);
+    checkLengths('move', nodes);
     checkOptions('move', options, moveTypes);
     return this.#untilMoved('moving the log', options, async (signal) => {
       const { key } = await findLog(this.#root, name, signal);

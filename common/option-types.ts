@@ -99,11 +99,30 @@ export function checkOptions<Options extends object>(
       const names = Object.keys(types).join(', ');
       throw new LogLogError(code, `${call} has no option '${name}'; it takes ${names}`);
     }
+    if (type === optionTypes.text && isTooLong(value))
+      throw tooLong(`option ${name} of ${call}`, value, code);
     if (value === undefined || type.accepts(value)) continue;
     const got = credentialOptions.has(name) ? `a value of type ${typeof value}` : shown(value);
     const message = `option ${name} of ${call} must be ${type.what}, got ${got}`;
     throw new LogLogError(type.code ?? code, message);
   }
+}
+
+/** Far above the limit of every name, address and path. Longer text is neither parsed nor sent. */
+const textLengthMax = 2 ** 20;
+
+/** For the arguments that name nodes, which only the cluster can validate. */
+export function checkLengths(call: string, values: readonly unknown[]): void {
+  const text = values.find(isTooLong);
+  if (text !== undefined) throw tooLong(`an argument of ${call}`, text, 'INVALID_ARGUMENT');
+}
+
+function isTooLong(value: unknown): value is string {
+  return typeof value === 'string' && value.length > textLengthMax;
+}
+
+function tooLong(what: string, text: string, code: ErrorCode): LogLogError {
+  return new LogLogError(code, `${what} is too long: it has ${text.length} characters`);
 }
 
 /** Twice the longest name. Longer text is not quoted in part either, because a part of a secret would not be masked. */

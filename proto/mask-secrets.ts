@@ -27,10 +27,19 @@ const longWord = /[\w-]{43,}/g;
 /** A random token has fewer letters of either case with a probability of about one in a million. */
 const lettersOfEachCaseMin = 4;
 
+/** The patterns would overflow the stack on megabytes of text. */
+const messageLengthMax = 2 ** 18;
+
 export function maskSecrets(message: string): string {
   return credentials
-    .reduce((text, pattern) => text.replace(pattern, '$1***'), message)
+    .reduce((text, pattern) => text.replace(pattern, '$1***'), shortened(message))
     .replace(longWord, (word) => (isRandom(word) ? '***' : word));
+}
+
+/** It cuts at a space, because a part of a credential would not be recognized. */
+function shortened(message: string): string {
+  if (message.length <= messageLengthMax) return message;
+  return `${message.slice(0, message.lastIndexOf(' ', messageLengthMax) + 1)}…`;
 }
 
 function isRandom(word: string): boolean {

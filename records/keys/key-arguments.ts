@@ -4,6 +4,7 @@ import type { OptionTypes } from '../../common/option-types.js';
 import { checkOptions, optionTypes } from '../../common/option-types.js';
 import type { Value } from '../../machine/store/store-values.js';
 import { checkLossless } from '../../common/json-kinds.js';
+import { farExceeds } from '../../common/json-length.js';
 import { LogLogError } from '../../proto/errors.js';
 import { msMax, nameBytesMax, valueBytesMax } from '../core/limits.js';
 import type { EncodedValue } from './encoded-value.js';
@@ -120,18 +121,22 @@ function hasNoJsonForm(value: unknown): boolean {
 
 function stringified(value: unknown): string | undefined {
   try {
-    return JSON.stringify(value);
+    if (!farExceeds(value, valueBytesMax)) return JSON.stringify(value);
   } catch (cause) {
     const message =
       'a value must be JSON or a Uint8Array; this one has a BigInt or a cycle, is nested too deeply, or its toJSON has thrown';
     throw new LogLogError('INVALID_ARGUMENT', message, { cause });
   }
+  throw tooLarge('several times as many');
 }
 
 function checkSize(bytes: number): void {
-  if (bytes <= valueBytesMax) return;
-  const message = `a value may have at most ${valueBytesMax} bytes, got ${bytes}; store large data in a stream`;
-  throw new LogLogError('INVALID_ARGUMENT', message, { limit: valueBytesMax });
+  if (bytes > valueBytesMax) throw tooLarge(String(bytes));
+}
+
+function tooLarge(got: string): LogLogError {
+  const message = `a value may have at most ${valueBytesMax} bytes, got ${got}; store large data in a stream`;
+  return new LogLogError('INVALID_ARGUMENT', message, { limit: valueBytesMax });
 }
 
 /** Such as `undefined`, `NaN`, `Map` or `Promise`. */

@@ -2,6 +2,7 @@
 import { types } from 'node:util';
 import { checkAttached } from '../../client/arguments.js';
 import { hasJsonKind, kindOf } from '../../common/json-kinds.js';
+import { farExceeds } from '../../common/json-length.js';
 import type { OptionTypes } from '../../common/option-types.js';
 import { checkOptions, optionTypes, shown } from '../../common/option-types.js';
 import { isPlainName, normalizedName } from '../../common/stream-names.js';
@@ -376,8 +377,12 @@ export function bodyOf(content: StreamContent): Buffer {
   if (3 * body.length <= appendBytesMax) return streamAppends.copy(body);
   const bytes = Buffer.byteLength(body);
   if (bytes <= appendBytesMax) return streamAppends.copy(body);
-  const message = `the append has ${bytes} bytes, and the limit is ${appendBytesMax}; split it`;
-  throw new LogLogError('ENTRY_TOO_LARGE', message, { limit: appendBytesMax });
+  throw tooLarge(`${bytes} bytes`);
+}
+
+function tooLarge(size: string): LogLogError {
+  const message = `the append has ${size}, and the limit is ${appendBytesMax}; split it`;
+  return new LogLogError('ENTRY_TOO_LARGE', message, { limit: appendBytesMax });
 }
 
 /** UTF-8 would replace half of a surrogate pair with U+FFFD. */
@@ -402,12 +407,15 @@ function jsonOf(content: object): string {
     throw invalid(`stream data must be a string, a Uint8Array, an object or an array, got ${kind}`);
   }
   try {
-    const text: string | undefined = JSON.stringify(content, checkedValue);
-    if (text === undefined) throw new TypeError('toJSON returned undefined');
-    return text;
+    if (!farExceeds(content, appendBytesMax)) {
+      const text: string | undefined = JSON.stringify(content, checkedValue);
+      if (text === undefined) throw new TypeError('toJSON returned undefined');
+      return text;
+    }
   } catch (error) {
     throw invalid(`stream data cannot be encoded as JSON: ${String(error)}`);
   }
+  throw tooLarge('far too many bytes');
 }
 
 export function invalid(message: string): LogLogError {

@@ -13,6 +13,7 @@
  * lacks; see typed-values.ts. Readers ignore unknown message types and fields.
  */
 import { types } from 'node:util';
+import { farExceeds } from '../../common/json-length.js';
 import { LogLogError } from '../../proto/errors.js';
 import { ownedCopy } from '../../proto/owned-bytes.js';
 import type { Message } from './messages.js';
@@ -42,22 +43,10 @@ interface Container {
 /** Throws INVALID_ARGUMENT or ENTRY_TOO_LARGE. */
 export function encodeFrame(message: object): Buffer {
   const attachments: Attachments = { parts: [], bytes: 0 };
-  let text: string;
-  try {
-    const root: Container = {};
-    const copy = detachedMembers(message, root, attachments, 0);
-    text = JSON.stringify(root.types === undefined ? copy : { ...copy, types: root.types });
-  } catch (error) {
-    const reason = error instanceof Error ? error.message : 'toJSON or a getter threw';
-    const problem = `the Socket.IO packet cannot be encoded: ${reason}; use JSON values and binary data`;
-    throw new LogLogError('INVALID_ARGUMENT', problem, { cause: error });
-  }
+  const text = textOf(message, attachments);
   const textBytes = Buffer.byteLength(text);
   const length = headerBytes + textBytes + attachments.bytes;
-  if (length > messageBytesMax) {
-    const problem = `the Socket.IO packet has ${length} bytes, and the limit is ${messageBytesMax}; split it`;
-    throw new LogLogError('ENTRY_TOO_LARGE', problem, { limit: messageBytesMax });
-  }
+  if (length > messageBytesMax) throw tooLarge(`${length} bytes`);
   const frame = Buffer.allocUnsafeSlow(length);
   frame.writeUInt32BE(textBytes, 0);
   frame.writeUInt32BE(attachments.bytes, 4);
@@ -67,6 +56,26 @@ export function encodeFrame(message: object): Buffer {
     at += part.length;
   }
   return frame;
+}
+
+function textOf(message: object, attachments: Attachments): string {
+  try {
+    if (!farExceeds(message, messageBytesMax)) {
+      const root: Container = {};
+      const copy = detachedMembers(message, root, attachments, 0);
+      return JSON.stringify(root.types === undefined ? copy : { ...copy, types: root.types });
+    }
+  } catch (error) {
+    const reason = error instanceof Error ? error.message : 'toJSON or a getter threw';
+    const problem = `the Socket.IO packet cannot be encoded: ${reason}; use JSON values and binary data`;
+    throw new LogLogError('INVALID_ARGUMENT', problem, { cause: error });
+  }
+  throw tooLarge('far too many bytes');
+}
+
+function tooLarge(size: string): LogLogError {
+  const problem = `the Socket.IO packet has ${size}, and the limit is ${messageBytesMax}; split it`;
+  return new LogLogError('ENTRY_TOO_LARGE', problem, { limit: messageBytesMax });
 }
 
 /** The binary values of the result are copies. */

@@ -6,12 +6,13 @@ import type { FinishedStatus, IQueueBackend, JobJson, JobProgress, JobsOptions }
 import type { MinimalJob, ParentKeyOpts, RepeatableOptions, RetryOptions } from 'bullmq';
 import { shown } from '../../../common/option-types.js';
 import type { JobState } from '../../core/store-keys.js';
-import { msMax } from '../../core/limits.js';
+import { dataBytesMax, fieldBytesMax, msMax } from '../../core/limits.js';
 import { stateNamed } from './backend-getters.js';
 import { BackendWorker } from './backend-worker.js';
 import type { QueuedJob } from './bulk-parts.js';
 import { flowPartsOf, partsOf } from './bulk-parts.js';
 import {
+  encodable,
   iterationOf,
   logRowOf,
   newJobOf,
@@ -101,12 +102,14 @@ export class Backend extends BackendWorker implements IQueueBackend {
   }
 
   async updateData({ id: jobId = '' }: Pick<MinimalJob, 'id'>, data: unknown): Promise<void> {
-    const request = { ...this.inQueue(jobId), data: JSON.stringify(data) ?? '{}' };
+    const json = JSON.stringify(encodable('data', data, dataBytesMax));
+    const request = { ...this.inQueue(jobId), data: json ?? '{}' };
     await this.connection.write('updateData', request, { command: 'updateData', jobId });
   }
 
   async updateProgress(jobId: string, progress: JobProgress): Promise<void> {
-    const request = { ...this.inQueue(jobId), progress: JSON.stringify(progress) ?? '0' };
+    const json = JSON.stringify(encodable('progress', progress, fieldBytesMax));
+    const request = { ...this.inQueue(jobId), progress: json ?? '0' };
     await this.connection.write('updateProgress', request, { command: 'updateProgress', jobId });
   }
 

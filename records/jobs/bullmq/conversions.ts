@@ -1,11 +1,13 @@
 /** Between BullMQ's jobs and options and those of the machine. BullMQ passes on much of what its users give it. */
 import type { JobJson, JobsOptions, KeepJobs, RepeatableOptions } from 'bullmq';
+import { farExceeds } from '../../../common/json-length.js';
 import type { ParentReference } from '../state/job-record.js';
 import { fieldBytesMax, msMax } from '../../core/limits.js';
 import type { NewJob } from '../state/new-job.js';
 import type { RequestOf } from '../../operations.js';
 import type { JobWithData } from '../state/reads.js';
 import type { Scheduler, SchedulerSettings } from '../state/scheduler-record.js';
+import { invalidArgument } from './errors.js';
 
 /** BullMQ's flag on a parent reference for each behavior. */
 const failureFlags = { fail: 'fpof', continue: 'cpof', ignore: 'idof', remove: 'rdof' } as const;
@@ -20,8 +22,16 @@ export function positive(value: number | null | undefined): number | undefined {
   return Number(value) > 0 ? whole(Number(value)) : undefined;
 }
 
+/** Returns the value. The machine checks the exact size of its JSON text. */
+export function encodable<Value>(field: string, value: Value, bytesMax: number): Value {
+  if (!farExceeds(value, bytesMax)) return value;
+  const message = `${field} may have at most ${bytesMax} bytes, got several times as many`;
+  throw invalidArgument(message, { limit: bytesMax });
+}
+
 /** Null options are dropped, as with Redis. JSON would also turn `attempts: Infinity` into null, and so into no retries. */
 function optionsJsonOf(options: object): string {
+  encodable('options', options, fieldBytesMax);
   try {
     const json = JSON.stringify(options);
     if (!json.includes('null')) return json;

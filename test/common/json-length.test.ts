@@ -1,0 +1,36 @@
+import t from 'tap';
+import { farExceeds } from '../../common/json-length.js';
+import { LogLogError } from '../../proto/errors.js';
+import { fc } from '../support/seeds.js';
+
+t.test('a value is far too large only if its JSON text is', async (t) => {
+  const values = fc.anything({
+    withBoxedValues: true,
+    withDate: true,
+    withMap: true,
+    withNullPrototype: true,
+    withSparseArray: true,
+    withTypedArray: true,
+  });
+  const holds = (value: unknown) => !farExceeds([value], JSON.stringify([value]).length / 4);
+  t.doesNotThrow(() => fc.assert(fc.property(values, holds), { numRuns: 1000 }));
+});
+
+t.test('text, elements, bytes and shared references count', async (t) => {
+  let doubled: unknown = [];
+  for (let level = 0; level < 60; level += 1) doubled = { left: doubled, right: doubled };
+  const large = ['a'.repeat(500), Array(500), { bytes: Buffer.alloc(500) }, doubled];
+  for (const value of large) t.ok(farExceeds(value, 100));
+});
+
+t.test('a cycle and a toJSON method are left to the encoder', async (t) => {
+  const cycle: unknown[] = ['a'.repeat(100)];
+  cycle.push(cycle, cycle);
+  t.notOk(farExceeds(cycle, 100));
+  t.notOk(farExceeds({ text: 'a'.repeat(500), toJSON: () => 1 }, 100));
+});
+
+t.test('an error omits megabytes of quoted text', async (t) => {
+  const { message } = new LogLogError('UNKNOWN_NODE', `no node ${'a'.repeat(2 ** 25)}`);
+  t.equal(message, 'no node …');
+});
