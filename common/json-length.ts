@@ -26,12 +26,12 @@ function leastLength(value: unknown, budget: number, ancestors: object[]): numbe
   if (Array.isArray(value)) {
     for (let index = 0; index < value.length && length <= budget; index += 1)
       length += Math.max(1, leastLength(value[index], budget - length, ancestors));
-  } else if (object.constructor === Object || kindOf(value) === 'Object') {
+  } else if (Object.getPrototypeOf(value) === Object.prototype || kindOf(value) === 'Object') {
     for (const key in object) {
       if (!(length <= budget)) break;
-      // V8 removes this form of the test from a for-in loop.
-      if (Object.prototype.hasOwnProperty.call(object, key))
-        length += leastLength(object[key], budget - length, ancestors);
+      // A getter is left to the encoder, because a second call could return another value.
+      const member: unknown = Object.getOwnPropertyDescriptor(object, key)?.value;
+      length += leastLength(member, budget - length, ancestors);
     }
   }
   ancestors.pop();

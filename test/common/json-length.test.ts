@@ -30,6 +30,19 @@ t.test('a cycle and a toJSON method are left to the encoder', async (t) => {
   t.notOk(farExceeds({ text: 'a'.repeat(500), toJSON: () => 1 }, 100));
 });
 
+t.test('no getter runs, and a Proxy is asked only for what the encoder reads', async (t) => {
+  const reads: PropertyKey[] = [];
+  const settings = new Proxy({ port: 1 }, { get: (_, key) => void reads.push(key) });
+  const value = {
+    settings,
+    get id() {
+      return reads.push('id');
+    },
+  };
+  t.notOk(farExceeds(value, 100));
+  t.same(reads, ['toJSON']);
+});
+
 t.test('an error omits megabytes of quoted text', async (t) => {
   const { message } = new LogLogError('UNKNOWN_NODE', `no node ${'a'.repeat(2 ** 25)}`);
   t.equal(message, 'no node …');
