@@ -255,13 +255,32 @@ t.test('commands that all use savepoints run once each', { skip }, async (t) => 
   await clock.run(machine.close());
 });
 
-t.test('nor is a command that ends its transaction itself', { skip }, async (t) => {
-  for (const end of ['ROLLBACK', 'COMMIT']) {
-    const { clock, machine, open } = await started(t);
-    const stop = { code: 'MACHINE_STOPPED', message: /must not run COMMIT or ROLLBACK/ };
-    await t.rejects(clock.run(machine.submit(end)), stop);
+/** Each line of a command is a call of its own. */
+const applyLines: Apply = ({ command, store }) => {
+  for (const sql of command.toString().split('\n')) store.exec(sql);
+};
+
+const ended = { code: 'MACHINE_STOPPED', message: /must not run COMMIT or ROLLBACK/ };
+
+t.test('a command that runs ROLLBACK is neither stored nor recorded', { skip }, async (t) => {
+  for (const command of ['ROLLBACK', `${insert(1)}\nROLLBACK\n${insert(2)}`]) {
+    const { clock, machine, open } = await started(t, applyLines);
+    await t.rejects(clock.run(machine.submit(command)), ended);
+    t.same(valuesIn(machine.store), []);
     await clock.run(machine.close());
-    await t.rejects(open('first', applySql), stop, 'a restart stops at it again');
+    await t.rejects(open('first', applyLines), ended, 'a restart stops at it again');
+  }
+});
+
+t.test('a restart does not repeat a command that has stored its changes', { skip }, async (t) => {
+  const add = 'INSERT INTO t SELECT count(*) FROM t';
+  for (const command of [`${add}\nCOMMIT`, `ROLLBACK; ${add}`]) {
+    const { clock, machine, open } = await started(t, applyLines);
+    await t.rejects(clock.run(machine.submit(command)), ended);
+    await clock.run(machine.close());
+    const restarted = await open('first', applyLines);
+    t.same(valuesIn(restarted.store), [0]);
+    await clock.run(restarted.close());
   }
 });
 
