@@ -115,7 +115,7 @@ spec:
             httpGet: { path: /readyz, port: probes, scheme: HTTPS }
             periodSeconds: 5
             timeoutSeconds: 3
-          # The node needs up to 330 MiB of this.
+          # A small application and its node need up to 550 MiB of this.
           resources:
             requests: { cpu: 500m, memory: 768Mi }
             limits: { memory: 1Gi }
