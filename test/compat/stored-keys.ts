@@ -3,9 +3,8 @@
  * the time at which they were stored.
  */
 import { execFile } from 'node:child_process';
-import { cp, rename, rm, writeFile } from 'node:fs/promises';
+import { cp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import type { Test } from 'tap';
 import { quiet } from '../../common/logger.js';
@@ -18,13 +17,13 @@ import { Sessions } from '../../records/keys/stores/sessions.js';
 import { RelayClient } from '../../streams/routing/relay-client.js';
 import { until } from '../support/embedded-cluster.js';
 import { ProcessCluster } from '../support/process-cluster.js';
-import { temporaryDirectory } from '../support/temporary.js';
 import { expressStorePackages } from '../support/third-party.js';
 import { application } from '../records/application.js';
 import { churnUntilReclaimed } from '../records/backlog.js';
 import { all, text, textOf } from '../streams/simulated-streams.js';
 import type { Release, Version } from './releases.js';
-import { current, exportUrl, withBullmq } from './releases.js';
+import { exportUrl, withBullmq } from './releases.js';
+import { programAt } from './shifted-program.js';
 
 const flags = ['--streams', '127.0.0.1:0', '--segment-bytes', '256KiB'];
 const options = { handleSignals: false, logger: quiet };
@@ -109,19 +108,7 @@ export async function storeKeys(t: Test, release: Release, directory: string): P
 
 /** Serves a copy of the directory at the wall-clock time `nowMs`. */
 async function serveAt(t: Test, directory: string, omitted: readonly string[], nowMs: number) {
-  const root = await temporaryDirectory(t);
-  const [program, shiftFile] = [join(root, 'loglog.mjs'), join(root, 'shift')];
-  const setClock = async (timeMs: number): Promise<void> => {
-    await writeFile(`${shiftFile}.new`, String(timeMs - Date.now()));
-    await rename(`${shiftFile}.new`, shiftFile);
-  };
-  const modules = [
-    new URL('../support/shifted-clock.js', import.meta.url),
-    pathToFileURL(current.program),
-  ];
-  const imports = modules.map((url) => `await import(${JSON.stringify(url)});`).join('\n');
-  const variable = `process.env.CLOCK_SHIFT_FILE = ${JSON.stringify(shiftFile)};`;
-  await writeFile(program, `${variable}\n${imports}\n`);
+  const { program, setClock } = await programAt(t, nowMs);
   const cluster = await ProcessCluster.plan(t, 1, flags);
   const copy = cluster.nodes[0]?.directory ?? '';
   await cp(directory, copy, { recursive: true });

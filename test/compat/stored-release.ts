@@ -19,6 +19,7 @@ import { messagesOf, openApplication } from './application.js';
 import { allLogs, restored, restoreInto, startSite, streamFlags } from './archived-shop.js';
 import type { Release, Version } from './releases.js';
 import { current, isAtLeast, lastVersion, loglog } from './releases.js';
+import { programAt } from './shifted-program.js';
 import type { Contents } from './shop.js';
 import { emptyContents, patient, Shop } from './shop.js';
 import { checkEmbedded, storeEmbedded } from './stored-embedded.js';
@@ -114,10 +115,11 @@ export async function serveData(
   t: Test,
   directory: string,
   flags: string[],
+  program?: string,
 ): Promise<ProcessCluster> {
   const cluster = await ProcessCluster.plan(t, 1, flags);
   await cp(join(directory, 'data'), cluster.nodes[0]?.directory ?? '', { recursive: true });
-  await cluster.start();
+  await cluster.start(program);
   return cluster;
 }
 
@@ -203,7 +205,12 @@ async function checkArchived(t: Test, version: Version, directory: string, writt
     if (isServed) t.same(await restored(t, current, source, ['older']), [written], name);
     else await t.resolves(restoreInto(join(directory, `from-${name}`), current, source), name);
   }
-  const { addresses } = await serveData(t, directory, [...streamFlags, '--archive', url]);
+  // The producer continues its sequence.
+  const { program } = await programAt(
+    t,
+    Math.ceil((await stat(`${directory}.json`)).mtimeMs) + 60_000,
+  );
+  const { addresses } = await serveData(t, directory, [...streamFlags, '--archive', url], program);
   await using shop = await Shop.open(current, addresses, join(directory, 'stores'));
   t.same(await shop.read('older'), written, 'data directory and stores');
   await shop.write('older', written);
