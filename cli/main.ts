@@ -4,9 +4,12 @@ import { enableCompileCache } from '../common/compile-cache.js';
 import { exitOnSignalsIfFirst } from './shared/first-process.js';
 import { tuneV8 } from './shared/v8.js';
 
-/** These commands can run for long, or move much data. The others spend most of their time on loading code. */
+/**
+ * These commands usually run for long. The others spend much of their time on loading code, so those that may move much data
+ * call `tuneV8` once they have connected.
+ */
 const tunedCommands = new Set([
-  ...['serve', 'dev', 'console', 'bench', 'append', 'tail', 'cat', 'streams', 'reclaim'],
+  ...['serve', 'dev', 'console', 'bench', 'reclaim'],
   ...['backup', 'restore', 'verify', 'survey', 'recover', 'salvage', 'migrate'],
 ]);
 

@@ -18,6 +18,7 @@ import {
 import type { OutputFrame } from '../shared/frames.js';
 import { frameEntry, outputFrames } from '../shared/frames.js';
 import { Output } from '../shared/output.js';
+import { tuneV8 } from '../shared/v8.js';
 
 interface CatCommandOptions extends ClusterOptions, NodeOption {
   readonly from: number | 'start' | 'end';
@@ -67,6 +68,7 @@ export function catCommand(): Command {
 }
 
 async function cat(client: Client, options: CatCommandOptions, signal: AbortSignal): Promise<void> {
+  tuneV8();
   const { from, lineage, to, node, verify } = options;
   if (typeof from === 'number' && to !== undefined && from > to)
     throw new LogLogError('CONFIG_INVALID', `--from ${from} must not be after --to ${to}`);

@@ -26,6 +26,7 @@ import { withOutageNotices } from '../shared/outage-notices.js';
 import { frameEntry } from '../shared/frames.js';
 import { Output } from '../shared/output.js';
 import { Interruption } from '../shared/interruption.js';
+import { tuneV8 } from '../shared/v8.js';
 import { tailCursor } from './cursors/tail-cursor.js';
 
 /** The names, offsets and time in a line of `--json`. */
@@ -105,6 +106,7 @@ async function tail(
   deadline: AbortSignal,
   interruption: Interruption,
 ): Promise<void> {
+  tuneV8();
   const { since, last, cursor, limit, lineage, follow, node } = options;
   const output = new Output();
   const from = (since ?? last) === undefined ? options.from : undefined;
