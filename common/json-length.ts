@@ -2,12 +2,12 @@
 import { kindOf } from './json-kinds.js';
 
 /** A smaller excess is cheap to encode, and its error can then state the exact size. */
-const excessFactor = 4;
+export const excessFactor = 4;
 
 /** Deeper values are left to the encoder, like cycles. */
 const depthMax = 100;
 
-/** True only if the JSON text of the value certainly has several times `limit` bytes. The time is proportional to `limit`. */
+/** True only if the JSON text of the value certainly has over `excessFactor` times `limit` bytes. The time is proportional to `limit`. */
 export function farExceeds(value: unknown, limit: number): boolean {
   const budget = excessFactor * limit;
   return leastLength(value, budget, []) > budget;

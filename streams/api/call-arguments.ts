@@ -2,7 +2,7 @@
 import { types } from 'node:util';
 import { checkAttached } from '../../client/arguments.js';
 import { hasJsonKind, kindOf } from '../../common/json-kinds.js';
-import { farExceeds } from '../../common/json-length.js';
+import { excessFactor, farExceeds } from '../../common/json-length.js';
 import type { OptionTypes } from '../../common/option-types.js';
 import { checkOptions, optionTypes, shown } from '../../common/option-types.js';
 import { isPlainName, normalizedName } from '../../common/stream-names.js';
@@ -415,7 +415,7 @@ function jsonOf(content: object): string {
   } catch (error) {
     throw invalid(`stream data cannot be encoded as JSON: ${String(error)}`);
   }
-  throw tooLarge('far too many bytes');
+  throw tooLarge(`over ${excessFactor * appendBytesMax} bytes`);
 }
 
 export function invalid(message: string): LogLogError {

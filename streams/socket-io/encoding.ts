@@ -13,7 +13,7 @@
  * lacks; see typed-values.ts. Readers ignore unknown message types and fields.
  */
 import { types } from 'node:util';
-import { farExceeds } from '../../common/json-length.js';
+import { excessFactor, farExceeds } from '../../common/json-length.js';
 import { LogLogError } from '../../proto/errors.js';
 import { ownedCopy } from '../../proto/owned-bytes.js';
 import type { Message } from './messages.js';
@@ -70,7 +70,7 @@ function textOf(message: object, attachments: Attachments): string {
     const problem = `the Socket.IO packet cannot be encoded: ${reason}; use JSON values and binary data`;
     throw new LogLogError('INVALID_ARGUMENT', problem, { cause: error });
   }
-  throw tooLarge('far too many bytes');
+  throw tooLarge(`over ${excessFactor * messageBytesMax} bytes`);
 }
 
 function tooLarge(size: string): LogLogError {

@@ -28,6 +28,8 @@ const calls: Readonly<Record<string, readonly [RegExp, () => Promise<unknown>]>>
     () => client.append(Array<string>(batchEntriesMax + 1).fill('a'.repeat(40))),
   ],
   token: [/at most 64 bytes/, () => client.append('a', { token: huge })],
+  'idempotency key': [/1 to 256 bytes/, () => client.append('a', { key: huge })],
+  'producer name': [/1 to 256 bytes/, async () => client.writer({ producer: huge })],
   'node to read': [tooLong, async () => client.read({ node: huge })[Symbol.asyncIterator]().next()],
   'next leader': [tooLong, () => client.transfer(huge)],
   member: [tooLong, () => client.changeMembers({ type: 'add', id: 'n2', address: huge })],
@@ -35,7 +37,7 @@ const calls: Readonly<Record<string, readonly [RegExp, () => Promise<unknown>]>>
   'node ID': [tooLong, () => open({ temporary: true, id: huge })],
   archive: [tooLong, () => open({ temporary: true, archive: huge })],
   'time zone': [tooLong, () => streams.schedule('a', '* * * * *', nothing, { timeZone: huge })],
-  'JSON message': [/limit is 15728640/, () => streams.append('a', wide)],
+  'JSON message': [/over 62914560 bytes, and the limit is 15728640/, () => streams.append('a', wide)],
   'bytes in a JSON message': [/limit is 15728640/, () => streams.append('a', { hugeBytes })],
   'state of a reducer': [
     /at most 1048576 bytes/,
