@@ -29,9 +29,9 @@ export const consumerMutations: readonly Mutation[] = [
     'noteExpiry',
   ]),
   breaks(consumer, 'point-unchecked', 'saves a position into a reverted log', [
-    'request.move?.point',
-    'undefined',
-    'holdCursor',
+    'request.name, request.move?.point',
+    'request.name, undefined',
+    'CursorRequests',
   ]),
   breaks(consumer, 'later-start-wins', 'overwrites the start of a cursor that was just created', [
     '{ name, ...position, ifAbsent: true }',
@@ -73,12 +73,12 @@ export const consumerMutations: readonly Mutation[] = [
   breaks(holder, 'set-keeps-hold', 'lets a holder overwrite what an operator has set', [
     'const saving = orderer.saveCursor(name, offset);',
     'const saving = orderer.saveCursor(name, offset, hold);',
-    'Service',
+    'CursorRequests',
   ]),
   breaks(holder, 'skip-unconditional', 'skips from a position that the cursor has left', [
     'expect !== undefined && expect !== saved',
     'false',
-    'Service',
+    'CursorRequests',
   ]),
   breaks(holder, 'election-frees-cursor', 'lets a standby take over after an election', [
     'clock.monotonicMs() + leaseMs',
