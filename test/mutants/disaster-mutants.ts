@@ -6,8 +6,8 @@ const kept = 'the last copy is kept';
 
 export const disasterMutations: readonly Mutation[] = [
   breaks('state proves its origin', 'store-chain-ignored', 'keeps a store from before a revert', [
-    'const verdict = await compareWithLog(log, applied, this.#metadata.point, isOtherLineage);',
-    "const verdict = applied > end || isOtherLineage ? await compareWithLog(log, applied, this.#metadata.point, isOtherLineage) : { name: 'matches' };",
+    'const verdict = await compareWithLog(log, applied, this.#executor.metadata.point, isOtherLineage);',
+    "const verdict = applied > end || isOtherLineage ? await compareWithLog(log, applied, this.#executor.metadata.point, isOtherLineage) : { name: 'matches' };",
   ]),
   breaks(kept, 'store-ahead-erased', 'rebuilds a store that is ahead of its log', [
     "provenance.doubt === 'ahead' || (verdict.name === 'ahead' && !isOtherLineage)",
