@@ -1,17 +1,11 @@
 import t from 'tap';
 import { farExceeds } from '../../common/json-length.js';
 import { LogLogError } from '../../proto/errors.js';
+import { nonJsonValues } from '../support/non-json-values.js';
 import { fc } from '../support/seeds.js';
 
 t.test('a value is far too large only if its JSON text is', async (t) => {
-  const values = fc.anything({
-    withBoxedValues: true,
-    withDate: true,
-    withMap: true,
-    withNullPrototype: true,
-    withSparseArray: true,
-    withTypedArray: true,
-  });
+  const values = fc.anything(nonJsonValues);
   const holds = (value: unknown) => !farExceeds([value], JSON.stringify([value]).length / 4);
   t.doesNotThrow(() => fc.assert(fc.property(values, holds), { numRuns: 1000 }));
 });

@@ -6,6 +6,7 @@ import { Readable } from 'node:stream';
 import t from 'tap';
 import { KeyValueStore } from '../../machine/store/key-value-store.js';
 import { LevelDisk } from '../../machine/level/level-disk.js';
+import { nonJsonValues } from '../support/non-json-values.js';
 import { fc, runs } from '../support/seeds.js';
 import { temporaryDirectory } from '../support/temporary.js';
 import { ClassicLevel } from 'classic-level';
@@ -21,12 +22,7 @@ const anything = fc.oneof(
     stringUnit: unit,
     maxDepth: 2,
     withBigInt: true,
-    withBoxedValues: true,
-    withDate: true,
-    withMap: true,
-    withNullPrototype: true,
-    withSparseArray: true,
-    withTypedArray: true,
+    ...nonJsonValues,
   }),
   fc.uint8Array().map((bytes) => Buffer.from(bytes)),
   fc.constantFrom<unknown>(Symbol('s'), () => 1, -0, 1, NaN, undefined),
