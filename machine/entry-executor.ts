@@ -105,7 +105,7 @@ export class EntryExecutor<Result, State> {
     return this.skipped?.has(offset) ? undefined : this.#parts.codec.decode(data);
   }
 
-  /** A restore cannot tell the streams from an application's machine of that name. */
+  /** A restore appends a command for the built-in machine `streams`. An application's machine of that name ignores it. */
   #isForeign({ data }: Entry): boolean {
     return this.#parts.builtIn === undefined && isRestoredRecord(data);
   }
@@ -120,8 +120,9 @@ export class EntryExecutor<Result, State> {
   }
 
   /**
-   * Applies the commands at the start of `entries` in one transaction, until `endMs`, and returns their number. No other
-   * code runs before the commit. After `refused` the store is unchanged, and the entries must be applied one by one.
+   * Applies the leading commands of `entries` in one transaction, and returns how many it has applied. The group ends
+   * when the monotonic clock reaches `endMs`. The call is synchronous, so no reader sees uncommitted changes. If it
+   * returns `refused`, the store is unchanged, and the entries must be applied one by one.
    */
   applyGroup(groups: CommandGroups, entries: readonly Entry[], endMs: number): number | 'refused' {
     const { options, client, snapshots } = this.#parts;

@@ -28,7 +28,7 @@ export class SqliteTransactions implements CommandGroups {
   #isInTransaction = false;
   /** While `apply` runs in a group: the number of earlier commands in that group. */
   #placeInGroup: number | undefined;
-  /** Cleared once a command has needed its own transaction, so that no further one is interrupted and repeated. */
+  /** False once any command has needed its own transaction, so that no later command is interrupted and run again. */
   #mayGroup = true;
   /** The first local failure in this transaction, which `apply` may have caught. */
   #failure: StoreFailure | undefined;
@@ -176,7 +176,7 @@ export class SqliteTransactions implements CommandGroups {
     (this.#parts.Database.prototype as SqliteDatabase).exec.call(this.#database, sql);
   }
 
-  /** The first command of a group continues, because it has the transaction to itself. */
+  /** Turns grouping off, and aborts the current command unless it is the first of its group, which then runs alone. */
   #endGrouping(): void {
     this.#mayGroup = false;
     if ((this.#placeInGroup ?? 0) > 0)
@@ -187,7 +187,7 @@ export class SqliteTransactions implements CommandGroups {
     this.#checkIntact();
     if (this.#isInTransaction && this.#mayBeRolledBack) {
       this.#mayBeRolledBack = false;
-      // Otherwise each further statement, and the offset, would be committed on its own.
+      // After a ROLLBACK, SQLite would commit each further statement, and the offset, on its own.
       if (!/^\s*BEGIN\b/i.test(sql) && this.#beginIfEnded()) this.#aborted ??= endedError();
     }
     if (this.#isInTransaction && needsOwnTransaction(sql)) {
@@ -215,7 +215,10 @@ export class SqliteTransactions implements CommandGroups {
     this.#aborted = new Error(message, { cause });
   }
 
-  /** Returns whether the command's transaction had ended. The new one also discards the statements that are not intercepted. */
+  /**
+   * Begins a transaction if the command's own has ended, and returns whether it had. The new transaction is rolled back
+   * later, which also undoes statements that bypass the interceptor.
+   */
   #beginIfEnded(): boolean {
     try {
       this.#execDirectly('BEGIN');

@@ -92,7 +92,10 @@ export class CursorRequests {
     }
   }
 
-  /** A machine replays from its cursor, so an offset of another log would give it an arbitrary part of its commands. */
+  /**
+   * Rejects an offset of the reserved log at which no record begins, such as one taken from another log. A machine
+   * replays from its cursor, so it would apply an arbitrary part of its commands.
+   */
   async #checkBoundary(name: string, offset: number): Promise<void> {
     const { store, name: log } = this.#parts;
     if (log !== machineLogName || offset <= store.log.firstOffset || offset >= store.readableOffset)

@@ -70,7 +70,7 @@ export interface Append extends ProducerBatch {
   readonly expect?: number;
   readonly token?: Buffer;
   readonly stagedAt: readonly NodeId[];
-  /** See `WriteHello`. */
+  /** True if a state machine wrote it. A log accepts batches either from machines or from other writers. */
   readonly isMachine?: boolean | undefined;
   /** Called once. */
   done(result: AppendResult): void;
@@ -101,7 +101,7 @@ export class Orderer {
   /** Rejections that wait for a ReadIndex round. */
   #confirming = 0;
   #stalled: string | null = null;
-  /** While the log ends with this chain value, it has only saves of cursors from this offset on. */
+  /** The latest run of consecutive cursor saves. It reaches the end of the log while the tip has `endChain`. */
   #cursorRun = { from: 0, endChain: '' };
   readonly #onRoom = new Set<() => void>();
 
@@ -200,7 +200,7 @@ export class Orderer {
     return this.#commitOwn('role', roleBody(role));
   }
 
-  /** Ends the machines of a mixed log. Resolves when that is committed. */
+  /** Closes a mixed log to its state machines, and tells each that it has moved. Resolves when that is committed. */
   async endMachines(): Promise<void> {
     if (this.problem !== undefined) throw this.problem;
     const records = [...this.#store.tip.cursors.keys()]
@@ -417,7 +417,7 @@ export class Orderer {
     return contentOf(this.#store.tip, this.#name);
   }
 
-  /** Precedes the first cursor or record of a machine. */
+  /** Gives the log the role `machines` if it has none. Call it before ordering a cursor or record of a machine. */
   #claimForMachines(): void {
     if (this.#store.tip.role === null)
       this.#driver.proposeOwn('role', roleBody({ holds: 'machines' }));
@@ -428,7 +428,7 @@ export class Orderer {
     return new LogLogError('INVALID_ARGUMENT', reason);
   }
 
-  /** Why an append that the log permits must be repeated later. */
+  /** Returns a retryable error if an otherwise valid append cannot be ordered yet. */
   #delayOf({ key, isMachine }: Append): LogLogError | undefined {
     if (isMachine === true && this.#content === 'mixed') return beingSeparated();
     return key === noKey ? undefined : this.#store.tip.keys.problem(this.#clusterClock.nowMs());
