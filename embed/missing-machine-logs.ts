@@ -21,7 +21,7 @@ export async function giveUpMachineLogs(
   const { logs, machines } = await client.logs.list({ timeoutMs });
   // The disk is read after the list, because a migration may be creating a log. One that is listed as ready has its files.
   const replicas = await storedReplicas(systemDisk, directory);
-  // The node of an interrupted run has created an empty replica of each log in the catalogue.
+  // The node, in this run or an interrupted one, has created an empty replica of each log in the catalogue.
   const filled = new Set<string>();
   for (const { name, location } of replicas)
     if (await hasSegments(systemDisk, location)) filled.add(name);
@@ -29,11 +29,12 @@ export async function giveUpMachineLogs(
   if (machines !== undefined && machines.state !== 'creating' && isMissing(machineLogName))
     await giveUpReservedLog(client, directory, onWarning);
   for (const { name, state } of logs.filter((log) => isMissing(log.name))) {
-    const origin = replicas.find((replica) => machineLogOf(replica.name) === name);
+    // A source that is missing too has no leader, and cannot migrate its machines again.
+    const origin = [...filled].find((log) => machineLogOf(log) === name);
     if (
       origin !== undefined &&
       state !== 'creating' &&
-      (await hasMachineCursors(client.log(origin.name)))
+      (await hasMachineCursors(client.log(origin)))
     )
       await client.logs.delete(name, { timeoutMs });
   }
