@@ -53,7 +53,9 @@ async function measureSizes(cell: Cell, signal: AbortSignal): Promise<string[]> 
     return figures(await measure(cell.size), await measure(factor * cell.size));
   } catch (error) {
     signal.throwIfAborted();
-    tell(String(error));
+    // A process that a signal has ended prints nothing.
+    const { signal: endedBy } = error as { readonly signal?: string | null };
+    tell(`${String(error)}${endedBy ? `ended by ${endedBy}` : ''}`);
     process.exitCode = 1;
     return columns.map(() => 'failed');
   }
