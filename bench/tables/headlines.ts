@@ -1,4 +1,4 @@
-/** The table of the README: absolute figures of the log beside its peers, and the row in which LogLog is furthest behind. */
+/** The table of the README: absolute figures of the log and of keys, and the row in which LogLog is furthest behind Redis. */
 import { table } from '../report.js';
 import type { Turns } from './layout.js';
 import { figureIn, ratioIn } from './layout.js';
@@ -11,6 +11,8 @@ const logTitles = {
   tail: 'Latency from an append to a reader',
 };
 
+const clusterKeyRows = ['`set`, concurrency 256', '`set`, concurrency 1'];
+
 const systems = {
   loglog: 'LogLog',
   etcd: 'etcd',
@@ -18,10 +20,19 @@ const systems = {
   redis: 'Redis',
 };
 
-export function headlinesOf(log: readonly Turns[], keys: readonly Turns[]): string[] {
+export function headlinesOf(
+  log: readonly Turns[],
+  clusterKeys: readonly Turns[],
+  keys: readonly Turns[],
+): string[] {
   const rows = Object.entries(logTitles).map(([row, title]) => [
     title,
     ...Object.keys(systems).map((system) => figureIn(log, row, system)),
+  ]);
+  const keyRows = clusterKeyRows.map((row) => [
+    keyTitleOf(row),
+    ...['loglog', 'etcd', 'nats'].map((system) => figureIn(clusterKeys, row, system)),
+    '–',
   ]);
   const ratioOf = (row: string): number => ratioIn(keys, row, 'three-nodes', 'redis')?.median ?? 1;
   const [worst = ''] = Object.keys(keys[0] ?? {}).toSorted((a, b) => ratioOf(a) - ratioOf(b));
@@ -29,6 +40,13 @@ export function headlinesOf(log: readonly Turns[], keys: readonly Turns[]): stri
   return table([
     ['Workload', ...Object.values(systems)],
     ...rows,
-    [`Keys: ${worst}`, own, '–', '–', redis],
+    ...keyRows,
+    [keyTitleOf(worst), own, '–', '–', redis],
   ]);
+}
+
+function keyTitleOf(row: string): string {
+  return `Keys: ${row}`.replace(/concurrency (\d+)/, (_, count: string) =>
+    count === '1' ? 'one at a time' : `${count} in flight`,
+  );
 }

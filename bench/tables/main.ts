@@ -94,8 +94,8 @@ async function publish({ conditions, tables }: Saved): Promise<void> {
     const lines = tableOf(name, tables[name] ?? []);
     await writeReport(`${script} --only ${name}`, `${lines.join('\n')}\n`, page);
   }
-  if (isComplete('log') && isComplete('keys')) {
-    const lines = headlinesOf(tables.log ?? [], tables.keys ?? []);
+  if (isComplete('log') && isComplete('cluster-keys') && isComplete('keys')) {
+    const lines = headlinesOf(tables.log ?? [], tables['cluster-keys'] ?? [], tables.keys ?? []);
     await writeReport(script, `${lines.join('\n')}\n`, 'README.md');
   }
   if (!isComplete('log') || !isComplete('http')) return;
