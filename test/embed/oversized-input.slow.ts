@@ -37,7 +37,10 @@ const calls: Readonly<Record<string, readonly [RegExp, () => Promise<unknown>]>>
   'node ID': [tooLong, () => open({ temporary: true, id: huge })],
   archive: [tooLong, () => open({ temporary: true, archive: huge })],
   'time zone': [tooLong, () => streams.schedule('a', '* * * * *', nothing, { timeZone: huge })],
-  'JSON message': [/over 62914560 bytes, and the limit is 15728640/, () => streams.append('a', wide)],
+  'JSON message': [
+    /over 62914560 bytes, and the limit is 15728640/,
+    () => streams.append('a', wide),
+  ],
   'bytes in a JSON message': [/limit is 15728640/, () => streams.append('a', { hugeBytes })],
   'state of a reducer': [
     /at most 1048576 bytes/,
