@@ -11,8 +11,8 @@ const credentials: readonly RegExp[] = [
   // A JSON web token.
   /()\beyJ[\w-]+\.[\w.-]*/g,
   // A cluster's secret, also with a few digits missing. The name of a Docker volume has the same form, and so
-  // has a cluster's ID, which follows the word cluster or, in an archive, precedes a lineage.
-  /()(?<![\da-f]|volumes[/\\]| cluster )[\da-f]{48,}(?![\da-f]|[/\\]\d)/gi,
+  // have the directory of a shard's store and a cluster's ID, which follows the word cluster or, in an archive, precedes a lineage.
+  /()(?<![\da-f]|(?:volumes|shards)[/\\]| cluster )[\da-f]{48,}(?![\da-f]|[/\\]\d)/gi,
   // Any value that is labeled as a credential, as when two variables were written on one line.
   /((?:secret|token|password)[\w-]*=["']?)[^\s"'&]+/gi,
   /(["']Bearer )[^\s"']+/g,
