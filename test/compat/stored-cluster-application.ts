@@ -105,24 +105,33 @@ export class MixedApplication implements AsyncDisposable {
     const options = { cluster, logger: quiet };
     const { loglog, queue, close } = await application(t, options, await withBullmq(release));
     const app = new MixedApplication(loglog, queue(), close);
+    try {
+      await app.#openMachines(release, directory);
+    } catch (error) {
+      await app[Symbol.asyncDispose]();
+      throw error;
+    }
+    return app;
+  }
+
+  async #openMachines(release: Release, directory: string): Promise<void> {
     for (const log of sharedLogs) {
       const name = log === '' ? 'audit' : 'balances';
       const isMoved = log !== '' && release === current;
       const machine = await release.library.Machine.open(
-        app.#log(isMoved ? await movedFrom(loglog.client, log) : log),
+        this.#log(isMoved ? await movedFrom(this.loglog.client, log) : log),
         {
           name,
           directory: join(directory, name),
           snapshotBytes: 64 * 1024,
-          apply(command: Command) {
-            app.applyCalls++;
+          apply: (command: Command) => {
+            this.applyCalls++;
             return recordOffset(command);
           },
         },
       );
-      app.#machines.set(log, machine);
+      this.#machines.set(log, machine);
     }
-    return app;
   }
 
   #log(name: string): Client {
