@@ -1,9 +1,11 @@
 /** A machine in a simulated process, which can end and begin again with an empty memory. */
+import { internal } from '../client/internal.js';
 import { quiet } from '../common/logger.js';
 import type { Value } from '../machine/store/store-values.js';
 import { KeyValueStore } from '../machine/store/key-value-store.js';
 import { Machine } from '../machine/machine.js';
 import type { MachineOptions } from '../machine/machine-options.js';
+import { checkMachineOptions } from '../machine/machine-options.js';
 import { LogLogError } from '../proto/errors.js';
 import { MemoryStateDisk } from './memory-state-disk.js';
 import { ProcessClock } from './process-clock.js';
@@ -54,7 +56,10 @@ export class Replica<Result> {
     const clock = new ProcessClock(this.#cluster.clock, 0);
     const client = this.#cluster.client(name, clock);
     const log = this.#id === undefined ? client : { id: this.#id, client: () => client };
-    const machine = Machine.open(log, this.#optionsIn(clock));
+    const options = this.#optionsIn(clock);
+    checkMachineOptions(options);
+    // Outages in a row can exceed the default timeout of `Machine.open`.
+    const machine = Machine[internal](log, options, { opening: { timeoutMs } });
     this.#process = { name, clock, machine };
     (await machine)
       .on('stopped', (reason) => this.#witness.fail(reason))

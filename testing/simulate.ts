@@ -51,6 +51,9 @@ const pauseMsMean = 300;
 const faultMsMean = 4000;
 const outageMsMax = 8000;
 const superviseMs = 1000;
+
+/** The restarts in a row after which the disk is replaced. */
+const restartsMax = 3;
 const burstCommandsMax = 10;
 
 /** Small, so that a run takes snapshots and trims the log. */
@@ -264,15 +267,18 @@ class Simulation<Result> {
     });
   }
 
-  /** A node that has stopped because of its disk is started again. */
-  #superviseAfterPause(): void {
+  /**
+   * Restarts a node that has stopped because of its disk, and replaces a disk on which it keeps stopping. A damaged named
+   * log stops the node only after it has started.
+   */
+  #superviseAfterPause(failures = 0): void {
     const { node } = this.#badDisk;
     this.#cluster.clock.after(superviseMs, () => {
-      if (node.failure !== null) {
-        node.crash(this.#dice.below(2 ** 30));
-        this.#start(node);
-      }
-      this.#superviseAfterPause();
+      if (node.failure === null) return this.#superviseAfterPause();
+      node.crash(this.#dice.below(2 ** 30));
+      if (failures >= restartsMax) this.#badDisk.replace();
+      this.#start(node);
+      this.#superviseAfterPause(failures + 1);
     });
   }
 

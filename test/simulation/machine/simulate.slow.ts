@@ -48,6 +48,14 @@ t.test('a machine that follows the rules is the same everywhere', async (t) => {
   }
 });
 
+t.test('a disk on which the reserved log stops its node at every start is replaced', async (t) => {
+  await t.resolves(simulate({ ...options, machine: bank, seed: 190_613_421, runs: 1 }));
+});
+
+t.test('a replica may take longer than 30 s to open beside a failing node', async (t) => {
+  await t.resolves(simulate({ ...options, machine: bank, seed: 2070, runs: 1 }));
+});
+
 t.test('one that uses the clock, or its own memory, is found with its seed', async (t) => {
   const clock = () => ({ ...bank(), apply: () => performance.now() });
   await t.rejects(
