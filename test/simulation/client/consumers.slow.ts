@@ -4,6 +4,8 @@
  *
  * - Only an operator, a restore or the rewind of `tail` moves the cursor back.
  * - A consumer passes only entries that were processed since the last command of an operator.
+ * - A consumer that finds its cursor missing on its first call after a restore creates it again, because the restore may
+ *   have lost it. It passes neither the restore nor the furthest position of the lost history.
  * - Once the faults end, the cursor reaches the end of the log.
  */
 import assert from 'node:assert/strict';
@@ -46,6 +48,8 @@ class Run {
   readonly #violations: string[] = [];
   #nodes: readonly SimulatedNode[];
   #count = 0;
+  /** The furthest position before the restore. */
+  #furthest = 0;
   #hasFaults = true;
 
   constructor(cluster: SimulatedCluster) {
@@ -232,7 +236,7 @@ class Run {
     const { restoredAt = 0 } = await this.#cluster.clock.run(
       this.#admin.client.readPage({ offset: 0, limit: 1 }),
     );
-    let [position, sinceMs] = [0, 0];
+    let [position, sinceMs, exists] = [0, 0, false];
     for (const batch of batches.filter(({ header }) => header.kind === 'cursor')) {
       const [, offset, epoch] = [...entriesOf(batch)].map(({ data }) => Number(data.toString()));
       const at = batch.header.offset;
@@ -244,6 +248,12 @@ class Run {
           at < each.logEndAfter,
       );
       if (command !== undefined) sinceMs = Math.max(sinceMs, command.atMs);
+      else if (restoredAt > 0 && at >= restoredAt && !exists && epoch === undefined) {
+        assert.ok(
+          offset !== undefined && offset <= Math.min(restoredAt, this.#furthest),
+          `batch ${at} creates the cursor at ${offset}`,
+        );
+      }
       // What precedes a restore was checked before it.
       else if (at >= restoredAt) {
         assert.ok(
@@ -257,7 +267,8 @@ class Run {
           assert.ok(atMs >= sinceMs, `batch ${at} passes the unprocessed entry at ${entry.offset}`);
         }
       }
-      position = offset ?? 0;
+      [position, exists] = [offset ?? 0, offset !== undefined];
+      if (restoredAt === 0) this.#furthest = Math.max(this.#furthest, position);
     }
     this.#commands.length = 0;
   }
