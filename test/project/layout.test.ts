@@ -180,7 +180,7 @@ function filesWith(pattern: RegExp): string[] {
 t.test('one function starts a node, and one class opens its machines', async (t) => {
   t.same(filesWith(/\bServerNode\.start\(|\bnew Machines\(/), ['embed/start-node.ts']);
   t.same(filesWith(/\bnew RecordHost\(/), ['embed/machines.ts']);
-  t.same(filesWith(/\b(Node\.start|Machine\.open)(<\w+>)?\(/), ['testing/replica.ts']);
+  t.same(filesWith(/\b(Node\.start|Machine\.open)(<\w+>)?\(/), []);
 });
 
 t.test(
