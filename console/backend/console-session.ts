@@ -100,7 +100,8 @@ export class ConsoleSession {
     this.#principal = principal;
     this.#socket.on('pong', () => (this.#silenceMs = 0));
     const client = access.authenticates ? rules.name : undefined;
-    this.#send({ type: 'welcome', welcome: { ...welcome, client, streamPrefixes: rules.streams } });
+    const streamPrefixes = rules.streams?.map((pattern) => pattern.replace(/\*$/, ''));
+    this.#send({ type: 'welcome', welcome: { ...welcome, client, streamPrefixes } });
   }
 
   async #run(id: number, running: Running): Promise<void> {

@@ -29,7 +29,7 @@ export function StreamsPage(
           <PrefixInput view="streams" prefix={prefix} />
           {props.permitted.map((each) => (
             <Action key={each} href={linkTo('streams', { prefix: streamName(each) })}>
-              {streamName(each)}
+              {streamName(each) || 'All streams'}
             </Action>
           ))}
           <span class="grow" />

@@ -29,6 +29,8 @@ const clients: Record<string, object> = {
   monitor: { rights: ['observe'], logs: ['*'] },
   shop: { rights: ['read'], logs: ['orders'] },
   chat: { rights: ['read'], streams: ['chats/'] },
+  store: { rights: ['read'], streams: ['store-*'] },
+  'any-stream': { rights: ['read'], streams: ['*'] },
   limited: { rights: ['read'], limits: { streams: 1 } },
   metered: { rights: ['read'], limits: { 'bytes-per-second': 1024 } },
   'metered-chat': { rights: ['read'], streams: ['chats/'], limits: { 'bytes-per-second': 1024 } },
@@ -170,6 +172,19 @@ t.test('the overview omits the logs of other clients', async (t) => {
   t.equal(nodes[0]?.certificateExpiryMs, Date.parse(new X509Certificate(ca).validTo));
   t.ok(Number(nodes[0]?.diskFreeBytes) > 0 && Number(nodes[0]?.commitMicros) > 0);
   t.ok(findings.some(({ title }) => title === 'Certificate expires soon'));
+});
+
+t.test('the prefix that the page offers lists the streams of a pattern', async (t) => {
+  for (const path of ['store-1', 'store-2', 'stored']) await streams.create(path);
+  const listed = async (token: string): Promise<string[]> => {
+    const socket = await ConsoleSocket.open(t, url, { ca, token });
+    const [prefix] = JSON.parse(
+      /"streamPrefixes":(\[.*?\])/.exec(socket.transcript)?.[1] ?? '',
+    ) as [string];
+    return (await socket.ask('streams', { prefix })).streams.map(({ path }) => path);
+  };
+  t.same(await listed('store'), ['store-1', 'store-2']);
+  t.same(await listed('any-stream'), ['store-1', 'store-2', 'stored']);
 });
 
 t.test('streams are restricted to the prefixes of the client', async (t) => {
