@@ -38,7 +38,7 @@ export class TextFinder {
   /** The length of a match in which every character is escaped. */
   readonly bytesMax: number;
   readonly #wanted: Buffer;
-  /** Set if the text may have been copied from a display that differs from the stored bytes. */
+  /** Set if the stored bytes may be spaced differently, or the text may have been copied from the page. */
   readonly #compacted: Buffer | undefined;
 
   constructor(text: string) {
@@ -48,7 +48,7 @@ export class TextFinder {
     }
     this.#wanted = folded(Buffer.from(text));
     const stored = asStored(text);
-    const mayDiffer = stored !== text || /\s/.test(text);
+    const mayDiffer = stored !== text || /[\s{}[\],:]/.test(text);
     this.#compacted = mayDiffer ? folded(new Compacted(Buffer.from(stored)).data) : undefined;
     this.bytesMax = escapeBytesMax * text.length;
   }
@@ -57,19 +57,27 @@ export class TextFinder {
   *matchesIn(data: Buffer, from = 0): Generator<Found, void> {
     const rest = data.subarray(from);
     let previous: Found | undefined;
-    const literal = merged(rangesOf(this.#wanted, rest), this.#escapedRangesIn(rest));
-    for (const [start, end] of merged(literal, this.#compactedRangesIn(rest))) {
+    for (const [start, end] of merged(this.#rangesIn(rest), this.#escapedRangesIn(rest))) {
       if (previous && (from + start < previous.matchEnd || from + end <= previous.end)) continue;
       previous = foundAt(data, from + start, from + end);
       yield previous;
     }
   }
 
+  #rangesIn(data: Buffer): Generator<Range, void> {
+    return merged(rangesOf(this.#wanted, data), this.#compactedRangesIn(data));
+  }
+
   *#escapedRangesIn(data: Buffer): Generator<Range, void> {
     if (!mayHaveEscapes(data)) return;
     const unescaped = new Unescaped(data);
-    for (const [start, end] of rangesOf(this.#wanted, unescaped.data))
+    let previousEnd = 0;
+    for (const [start, end] of this.#rangesIn(unescaped.data)) {
+      // `sourceIndexOf` cannot go back for a range that overlaps the previous one.
+      if (start < previousEnd) continue;
+      previousEnd = end;
       yield [unescaped.sourceIndexOf(start), unescaped.sourceIndexOf(end)];
+    }
   }
 
   *#compactedRangesIn(data: Buffer): Generator<Range, void> {

@@ -67,6 +67,15 @@ t.test('text that was copied from the page matches the stored bytes', async (t) 
   t.doesNotThrow(() => fc.assert(property, { numRuns: runs(200, 20_000) }));
 });
 
+t.test('the spacing and the escapes of JSON are ignored together', async (t) => {
+  const data = Buffer.from('{"order": 4711, "city": "M\\u00fcnchen"}');
+  t.same(matchesOf('"order":4711', data), ['1 "order": 4711']);
+  for (const text of ['"city":"München"', '"city": "München"', '"city" : "München"'])
+    t.same(matchesOf(text, data), ['16 "city": "M\\u00fcnchen"'], text);
+  t.same(matchesOf('"name": "zoë"', Buffer.from('{"name":"zo\\u00eb"}')), ['1 "name":"zo\\u00eb"']);
+  t.same(matchesOf('"order":4712', data), []);
+});
+
 /** The offset of a page is its position in the stream. */
 async function* pagesOf(data: Buffer, from: number, bytes: number): AsyncGenerator<SearchedPage> {
   for (let at = from; at < data.length; at += bytes)
