@@ -91,7 +91,9 @@ export function Browsing({ stream, parameters }: StreamProps): VNode {
   const [emptyAt, setEmptyAt] = useState<string>();
   const isBefore = from === undefined;
   const input = { path: stream.path, from: from ?? before ?? '', at: Number(at), isBefore };
-  const loading = useResults<'streamData', ShownRange>('streamData', input, decoded, emptyAt);
+  // An offset starts with the ID of its stream, which changes when the stream is created again.
+  const revision = [stream.nextOffset.split('_')[0], emptyAt].join();
+  const loading = useResults<'streamData', ShownRange>('streamData', input, decoded, revision);
   const range = loading.value;
   // An empty range is read again when the stream grows.
   if (range?.data.length === 0 && emptyAt !== stream.nextOffset) setEmptyAt(stream.nextOffset);

@@ -238,6 +238,11 @@ async function missingSubjectsAppear(_: Test, { app, screens }: Site): Promise<v
   await streams.delete('later');
   await streams.create('later', { contentType: 'text/plain', content: 'its successor' });
   await screens.untilText('its successor');
+  await screens.visit('stream?path=later&from=-1', (page) => link(page, 'Follow').waitFor());
+  await screens.untilText('its successor');
+  await streams.delete('later');
+  await streams.create('later', { contentType: 'text/plain', content: 'the third stream' });
+  await screens.untilText('the third stream');
 }
 
 async function newerBecomesAvailable(t: Test, { app, screens }: Site): Promise<void> {
