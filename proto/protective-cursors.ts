@@ -6,6 +6,9 @@ export const machineCursors: RegExp = /^machine\//;
 /** The cursor of the state machine of the streams. */
 export const streamsCursor = 'machine/streams';
 
+/** The cursors of the built-in state machines. Each marks the latest snapshot of its store. */
+export const storeCursors: readonly string[] = [streamsCursor, 'machine/loglog/jobs'];
+
 /** The cursor of tiered streams, which refer to entries of the log. It prevents every trim, but no eviction. */
 export const referenceCursors: RegExp = /^archive\/streams$/;
 

@@ -11,7 +11,7 @@ import type { Logger } from '../../../common/logger.js';
 import { namedLogArchive } from '../../../common/parse/archive-url.js';
 import { formatSize } from '../../../common/wording.js';
 import { LogLogError } from '../../../proto/errors.js';
-import { isProtected } from '../../../proto/protective-cursors.js';
+import { isProtected, storeCursors, tombstoneOf } from '../../../proto/protective-cursors.js';
 import { oldestPeerVersion } from '../../../proto/versions.js';
 import type { Disk } from '../../disk/disk.js';
 import { DiskError } from '../../disk/disk.js';
@@ -24,6 +24,7 @@ import { saveIdentity } from '../../identity/identity.js';
 import { labelFileName } from '../../identity/replica-label.js';
 import { archiveBody } from '../../log/archive-state.js';
 import { digestOfBase, saveBase } from '../../log/base.js';
+import { cursorBody } from '../../log/cursors.js';
 import { batchesOf } from '../../log/recent.js';
 import { hasLeavingMachines, isSeparating, roleBody } from '../../log/role.js';
 import { segmentsIn } from '../../log/segment.js';
@@ -138,11 +139,22 @@ async function shortageOf(
 }
 
 /** The segment that has the lowest cursor of a machine, or the oldest pack of tiered streams that is still local. */
-function startOf({ log, tip }: Store): number {
+function startOf(store: Store): number {
+  if (cursorsToRecreate(store).length > 0) return 0;
+  const { log, tip } = store;
   const end = tip.role?.holds === 'entries' ? tip.role.recordsEnd - 1 : tip.endOffset;
   const held = [...tip.cursors].flatMap(([name, offset]) => (isProtected(name) ? offset : []));
   const lowest = Math.min(end, ...held);
   return log.segments.findLast((start) => start <= lowest) ?? log.firstOffset;
+}
+
+/**
+ * Removing its cursor does not retire a built-in machine. If the log is complete, the next replica rebuilds the store from
+ * offset 0, so the copy must keep those records until then.
+ */
+function cursorsToRecreate({ log, tip: { cursors } }: Store): string[] {
+  if (log.firstOffset > 0) return [];
+  return storeCursors.filter((name) => cursors.has(tombstoneOf(name)) && !cursors.has(name));
 }
 
 async function removeAttempt(disk: Disk, directory: string): Promise<void> {
@@ -186,6 +198,7 @@ async function copy(
     isProtected(name) && Math.max(offset, firstOffset) < start;
   const keepsArchive = archive !== null && [...cursors].some(isEvicted);
   const batches: OwnBatch[] = [['archive', archiveBody(keepsArchive ? archive : null)]];
+  for (const name of cursorsToRecreate(store)) batches.push(['cursor', cursorBody(name, 0)]);
   if (start > 0) {
     const parts = (await trimmer.baseAt(start))?.parts ?? [await history.base(start)];
     await saveBase(environment.disk, directory, { offset: start, parts });

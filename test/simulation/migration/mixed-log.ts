@@ -7,6 +7,7 @@ import type { Batch, BatchKind } from '../../../proto/batch.js';
 import { buildBatch } from '../../../proto/batch.js';
 import { encodeEntries } from '../../../proto/entries.js';
 import { headerBytes } from '../../../proto/limits.js';
+import { tombstoneOf, tombstoneOffset } from '../../../proto/protective-cursors.js';
 import { HardState } from '../../../server/identity/hard-state.js';
 import { loadIdentity } from '../../../server/identity/identity.js';
 import { cursorBody } from '../../../server/log/cursors.js';
@@ -82,6 +83,11 @@ export class MixedLog {
 
   cursor(name: string, offset: number): void {
     this.#add('cursor', cursorBody(name, offset));
+  }
+
+  removeCursor(name: string): void {
+    this.cursor(tombstoneOf(name), tombstoneOffset);
+    this.#add('cursor', cursorBody(name, undefined));
   }
 
   /** A machine saves its cursor before its first command. */

@@ -237,6 +237,20 @@ t.test('a machine whose cursor is in the archive keeps its commands', async (t) 
   t.same(await site.run(site.linesOf('m')), site.old.lines.get('m'));
 });
 
+t.test('a built-in machine whose cursor was removed keeps its commands', async (t) => {
+  const site = await lastRelease(t, {}, (log) => {
+    log.entry('first');
+    for (let i = 0; i < 40; i += 1) log.command('loglog/jobs', `command ${i}`, 5000);
+    log.removeCursor('machine/loglog/jobs');
+    commands(log, 3);
+  });
+  site.start();
+  t.same(await site.run(site.linesOf('m')), site.old.lines.get('m'));
+  // Reclaiming must not take the records before the machine is opened.
+  await site.pass(30_000);
+  t.same(await site.run(site.linesOf('loglog/jobs')), site.old.lines.get('loglog/jobs'));
+});
+
 t.test('the machine log of a named log can be opened before the catalogue lists it', async (t) => {
   for (const size of [1, 3])
     for (const isMixed of [true, false]) {
