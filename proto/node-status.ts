@@ -135,6 +135,8 @@ export interface NodeStatus extends InLineage {
   readonly slowLinks?: boolean;
   /** Writes have recently stalled more than once. For the default log, it covers the whole node. */
   readonly slowDisk?: boolean;
+  /** The padding of the request, with which other nodes test the network. */
+  readonly padding?: string;
   /** The voters that the node has had no working link to for 5 seconds. Absent if there are none. */
   readonly peerLinks?: { readonly silent: readonly string[] };
   /**

@@ -15,8 +15,8 @@ const reconnectRounds = 10;
 const intervalRounds = { urgent: 3, other: 30 } as const;
 
 /**
- * Requests are padded beyond the size of an Ethernet frame, because a path with a wrong MTU drops only large packets. Every
- * tenth exceeds a jumbo frame too, and is repeated until it succeeds.
+ * Requests and their responses are padded beyond the size of an Ethernet frame, because a path with a wrong MTU drops only large
+ * packets, perhaps in one direction. Every tenth exceeds a jumbo frame too, and is repeated until it succeeds.
  */
 const paddingBytes = { usual: 2048, jumbo: 9216 } as const;
 const jumboInterval = 10;

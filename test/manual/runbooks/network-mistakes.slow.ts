@@ -56,7 +56,7 @@ const largePackets = {
   output: 'oifname != lo meta length > 1450',
 };
 
-const directions = [['input', 'output'], ['input'], ['output']] as const;
+const directions = [['output'], ['input'], ['input', 'output']] as const;
 
 for (const hooks of directions.slice(0, sized(1, directions.length)))
   t.test(`a leader that loses large packets (${hooks.join()}) is replaced`, options, (t) =>
