@@ -8,6 +8,7 @@
 import { membersMax } from '../raft/types.js';
 import type { NodeId } from '../raft/types.js';
 import type { Disk } from '../disk/disk.js';
+import { isProvisional } from '../identity/directory.js';
 import type { Identity } from '../identity/identity.js';
 import { loadIdentity } from '../identity/identity.js';
 import { loadPeers, savePeers } from '../identity/peers-file.js';
@@ -66,8 +67,9 @@ export class RecordedPeers {
     // Opening the directory reports or repairs an identity that cannot be read.
     const identity =
       peers.size === 0 ? undefined : await loadIdentity(disk, directory).catch(() => undefined);
-    const recorded: Addresses =
-      identity?.nodeId === id ? await loadPeers(disk, directory, identity) : new Map();
+    // A provisional identity may be replaced during this start. Dialling its peers could then stop their cluster (claim.ts).
+    const hasRecord = identity?.nodeId === id && !(await isProvisional(disk, directory, identity));
+    const recorded: Addresses = hasRecord ? await loadPeers(disk, directory, identity) : new Map();
     const [listed = '', known = listed] = [peers.get(id), recorded.get(id)];
     // Without a secret, the node binds its listed address, which fails if that is of another host.
     const isCertain = secret === undefined || known === listed;

@@ -60,6 +60,11 @@ export const oneHostMutations: readonly Mutation[] = [
     'this.address',
     'PeerDialler',
   ]),
+  breaks(alone, 'provisional-peers-dialled', 'dials the peers of a cluster that it has left', [
+    '!(await isProvisional(disk, directory, identity))',
+    'true',
+    'RecordedPeers',
+  ]),
   breaks(alone, 'copy-dials-original', 'dials the recorded peers from another host', [
     'if (!hasStayed)',
     'if (false)',

@@ -1,6 +1,9 @@
 import t from 'tap';
+import { HardState } from '../../../server/identity/hard-state.js';
+import { saveIdentity } from '../../../server/identity/identity.js';
 import { loadPeers, savePeers } from '../../../server/identity/peers-file.js';
-import { chooseAddresses } from '../../../server/node/recorded-peers.js';
+import { chooseAddresses, RecordedPeers } from '../../../server/node/recorded-peers.js';
+import { resolveOptions } from '../../../server/settings/options.js';
 import { MemoryDisk } from '../../../testing/memory-disk.js';
 import { someIdentity } from '../identity/identity-fixture.js';
 
@@ -38,4 +41,22 @@ t.test('the record belongs to one node of one lineage', async (t) => {
   t.same(await loadPeers(disk.crash(1), '/data', someIdentity), recorded);
   for (const change of [{ lineage: 8 }, { nodeId: 'z' }, { clusterId: 'c2' }])
     t.equal((await loadPeers(disk.crash(1), '/data', { ...someIdentity, ...change })).size, 0);
+});
+
+t.test('a node dials the recorded peers only if their cluster has admitted it', async (t) => {
+  const identity = { ...someIdentity, nodeId: 'n2', incarnation: 7 };
+  const peers = { n1: '127.0.0.1:1001', n2: '127.0.0.1:1002', n3: '127.0.0.1:1003' };
+  const settings = resolveOptions({ id: 'n2', clusterName: 'test', directory: '/data', peers });
+  const { directory } = settings;
+  const othersWith = async (admitted: number | null): Promise<string[]> => {
+    const disk = new MemoryDisk();
+    await disk.makeDirectory(directory);
+    await (await HardState.create(disk, directory, { term: 0, vote: null, admitted })).close();
+    await saveIdentity(disk, directory, identity);
+    await savePeers(disk, directory, identity, listOf(`127.0.0.1:2001 ${peers.n2}`));
+    const { chosen } = await RecordedPeers.load(disk, settings, async () => undefined);
+    return [...chosen.otherAddresses.values()];
+  };
+  t.same(await othersWith(identity.incarnation), ['127.0.0.1:2001']);
+  t.same(await othersWith(null), []);
 });
