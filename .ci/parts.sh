@@ -45,7 +45,7 @@ declare -A needs=(
   [compat]='network s3'
   [frameworks]='browser'
   [libraries]='browser postgres redis'
-  [platforms]='compose go kubernetes systemd wine'
+  [platforms]='compose go kubernetes network systemd wine'
   [pm2]='redis'
   [proxies]='proxies'
 )
