@@ -51,6 +51,16 @@ export const migrationMutations: readonly Mutation[] = [
     'archive !== null && [...cursors].some(isEvicted)',
     'false',
   ]),
+  breaks(whole, 'removed-cursor-forgotten', 'omits the snapshot of a store without a cursor', [
+    'held.push(tip.firstOffset)',
+    'held.push(end)',
+    'startOf',
+  ]),
+  breaks(whole, 'trimmed-cursor-recreated', 'rebuilds a store from the commands that remain', [
+    'removed.includes(name) && position >= firstOffset',
+    'removed.includes(name)',
+    'recoverStoreCursors',
+  ]),
   breaks(whole, 'store-of-other-lineage', 'takes the new log for a restored one', [
     'copied?.lineage === lineage',
     'false',

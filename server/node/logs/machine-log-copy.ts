@@ -11,7 +11,7 @@ import type { Logger } from '../../../common/logger.js';
 import { namedLogArchive } from '../../../common/parse/archive-url.js';
 import { formatSize } from '../../../common/wording.js';
 import { LogLogError } from '../../../proto/errors.js';
-import { isProtected, storeCursors, tombstoneOf } from '../../../proto/protective-cursors.js';
+import { isProtected } from '../../../proto/protective-cursors.js';
 import { oldestPeerVersion } from '../../../proto/versions.js';
 import type { Disk } from '../../disk/disk.js';
 import { DiskError } from '../../disk/disk.js';
@@ -37,6 +37,7 @@ import type { Replica } from '../../replica/replica.js';
 import type { Store } from '../../replica/store.js';
 import type { LogSettings } from '../../settings/log-settings.js';
 import { archiveOff } from '../../settings/options.js';
+import { recoverStoreCursors, removedStoreCursors } from './removed-store-cursors.js';
 
 const pageBytes = 4 * 2 ** 20;
 /** Besides the copy's own: two for the default log, which begins a segment first, and the two that machines leave free. */
@@ -139,22 +140,12 @@ async function shortageOf(
 }
 
 /** The segment that has the lowest cursor of a machine, or the oldest pack of tiered streams that is still local. */
-function startOf(store: Store): number {
-  if (cursorsToRecreate(store).length > 0) return 0;
-  const { log, tip } = store;
+function startOf({ log, tip }: Store): number {
   const end = tip.role?.holds === 'entries' ? tip.role.recordsEnd - 1 : tip.endOffset;
   const held = [...tip.cursors].flatMap(([name, offset]) => (isProtected(name) ? offset : []));
+  if (removedStoreCursors(tip.cursors).length > 0) held.push(tip.firstOffset);
   const lowest = Math.min(end, ...held);
   return log.segments.findLast((start) => start <= lowest) ?? log.firstOffset;
-}
-
-/**
- * Removing its cursor does not retire a built-in machine. If the log is complete, the next replica rebuilds the store from
- * offset 0, so the copy must keep those records until then.
- */
-function cursorsToRecreate({ log, tip: { cursors } }: Store): string[] {
-  if (log.firstOffset > 0) return [];
-  return storeCursors.filter((name) => cursors.has(tombstoneOf(name)) && !cursors.has(name));
 }
 
 async function removeAttempt(disk: Disk, directory: string): Promise<void> {
@@ -190,7 +181,9 @@ async function copy(
   signal: AbortSignal,
 ): Promise<void> {
   const { store, history, trimmer } = control;
-  const { archive, cursors, firstOffset } = store.committed;
+  const { archive, cursors: saved, firstOffset } = store.committed;
+  const recovered = await recoverStoreCursors(history, saved, end, signal);
+  const cursors = new Map([...saved, ...recovered]);
   const start = startOf(store);
   // Older packs are only in the source's archive, and so is the start of a machine that a read-only client has created. The new
   // log copies them from there, as a restored one does.
@@ -198,7 +191,7 @@ async function copy(
     isProtected(name) && Math.max(offset, firstOffset) < start;
   const keepsArchive = archive !== null && [...cursors].some(isEvicted);
   const batches: OwnBatch[] = [['archive', archiveBody(keepsArchive ? archive : null)]];
-  for (const name of cursorsToRecreate(store)) batches.push(['cursor', cursorBody(name, 0)]);
+  for (const [name, offset] of recovered) batches.push(['cursor', cursorBody(name, offset)]);
   if (start > 0) {
     const parts = (await trimmer.baseAt(start))?.parts ?? [await history.base(start)];
     await saveBase(environment.disk, directory, { offset: start, parts });

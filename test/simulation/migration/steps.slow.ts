@@ -12,6 +12,8 @@ import { MigrationSite } from './migration-site.js';
 import type { MixedLog } from './mixed-log.js';
 
 const archive = 's3://bucket/old';
+const jobs = 'loglog/jobs';
+const jobsCursor = `machine/${jobs}`;
 
 function commands(log: MixedLog, count: number): void {
   for (let i = 0; i < count; i += 1) log.command('m', `command ${i}`, 5000);
@@ -240,16 +242,78 @@ t.test('a machine whose cursor is in the archive keeps its commands', async (t) 
 t.test('a built-in machine whose cursor was removed keeps its commands', async (t) => {
   const site = await lastRelease(t, {}, (log) => {
     log.entry('first');
-    for (let i = 0; i < 40; i += 1) log.command('loglog/jobs', `command ${i}`, 5000);
-    log.removeCursor('machine/loglog/jobs');
+    for (let i = 0; i < 40; i += 1) log.command(jobs, `command ${i}`, 5000);
+    log.removeCursor(jobsCursor);
     commands(log, 3);
   });
   site.start();
   t.same(await site.run(site.linesOf('m')), site.old.lines.get('m'));
   // Reclaiming must not take the records before the machine is opened.
   await site.pass(30_000);
-  t.same(await site.run(site.linesOf('loglog/jobs')), site.old.lines.get('loglog/jobs'));
+  t.same(await site.run(site.linesOf(jobs)), site.old.lines.get(jobs));
 });
+
+/** Returns a running cluster whose default log no longer starts at offset 0. */
+async function trimmed(t: Test) {
+  const site = await running(t, {});
+  for (let i = 0; i < 20; i += 1) await site.run(site.admin.append(Buffer.alloc(20_000)));
+  await site.run(site.admin.trim((await site.run(site.admin.end())).end));
+  await site.pass(3000);
+  t.ok((await site.cluster.node('n1').status()).firstOffset > 0);
+  return site;
+}
+
+t.test(
+  'a built-in machine whose cursor was removed keeps its snapshot in a trimmed log',
+  async (t) => {
+    const site = await trimmed(t);
+    await site.mix(directory, async (log) => {
+      // Its first commands were trimmed, so only the snapshot has them.
+      log.lines.set(jobs, ['trimmed command']);
+      await log.snapshot(jobs);
+      for (let i = 0; i < 40; i += 1) log.command(jobs, `command ${i}`, 5000);
+      log.removeCursor(jobsCursor);
+      commands(log, 3);
+    });
+    site.start();
+    t.same(await site.run(site.linesOf('m')), site.old.lines.get('m'));
+    await site.pass(30_000);
+    t.same(await site.run(site.linesOf(jobs)), site.old.lines.get(jobs));
+  },
+);
+
+t.test('a built-in machine whose snapshot was trimmed is not rebuilt from the rest', async (t) => {
+  const site = await trimmed(t);
+  await site.mix(directory, (log) => {
+    log.cursor(jobsCursor, 0);
+    log.record(jobs, 'a command after the trimmed snapshot');
+    log.removeCursor(jobsCursor);
+    commands(log, 3);
+  });
+  site.start();
+  t.same(await site.run(site.linesOf('m')), site.old.lines.get('m'));
+  await t.rejects(site.run(site.linesOf(jobs)), { code: 'OFFSET_TRIMMED', message: /was removed/ });
+});
+
+t.test(
+  'a built-in machine whose cursor was removed keeps the evicted part of the log',
+  async (t) => {
+    const site = await running(t, { node: { archive, retainBytes: 65_536 } });
+    for (let i = 0; i < 20; i += 1) await site.run(site.admin.append(Buffer.alloc(20_000)));
+    await site.pass(15_000);
+    t.ok(((await site.cluster.node('n1').status()).archive?.localOffset ?? 0) > 0);
+    await site.mix(directory, (log) => {
+      for (let i = 0; i < 40; i += 1) log.command(jobs, `command ${i}`, 5000);
+      log.removeCursor(jobsCursor);
+      commands(log, 3);
+    });
+    site.start();
+    t.same(await site.run(site.linesOf('m')), site.old.lines.get('m'));
+    await site.pass(30_000);
+    t.equal(await site.run(site.admin.cursor(jobsCursor).position()), 0);
+    t.same(await site.run(site.linesOf(jobs)), site.old.lines.get(jobs));
+  },
+);
 
 t.test('the machine log of a named log can be opened before the catalogue lists it', async (t) => {
   for (const size of [1, 3])
