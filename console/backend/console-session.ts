@@ -100,7 +100,8 @@ export class ConsoleSession {
     this.#principal = principal;
     this.#socket.on('pong', () => (this.#silenceMs = 0));
     const client = access.authenticates ? rules.name : undefined;
-    const streamPrefixes = rules.streams?.map((pattern) => pattern.replace(/\*$/, ''));
+    // An address without a prefix selects the first one, so the empty prefix must precede the others.
+    const streamPrefixes = rules.streams?.map((pattern) => pattern.replace(/\*$/, '')).toSorted();
     this.#send({ type: 'welcome', welcome: { ...welcome, client, streamPrefixes } });
   }
 

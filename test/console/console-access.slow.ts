@@ -30,7 +30,7 @@ const clients: Record<string, object> = {
   shop: { rights: ['read'], logs: ['orders'] },
   chat: { rights: ['read'], streams: ['chats/'] },
   store: { rights: ['read'], streams: ['store-*'] },
-  'any-stream': { rights: ['read'], streams: ['*'] },
+  'any-stream': { rights: ['read'], streams: ['chats/', '*'] },
   limited: { rights: ['read'], limits: { streams: 1 } },
   metered: { rights: ['read'], limits: { 'bytes-per-second': 1024 } },
   'metered-chat': { rights: ['read'], streams: ['chats/'], limits: { 'bytes-per-second': 1024 } },
