@@ -6,8 +6,17 @@ export const machineCursors: RegExp = /^machine\//;
 /** The cursor of the state machine of the streams. */
 export const streamsCursor = 'machine/streams';
 
+/**
+ * Maps the cursor of each built-in state machine to its placeholder. If a migration finds that cursor removed, the placeholder
+ * retains the copied records until the cursor is saved again. Recreating the cursor itself would assert that a snapshot follows.
+ */
+export const placeholderCursors: ReadonlyMap<string, string> = new Map([
+  [streamsCursor, 'machine/loglog/migrated-streams'],
+  ['machine/loglog/jobs', 'machine/loglog/migrated-jobs'],
+]);
+
 /** The cursors of the built-in state machines. Each marks the latest snapshot of its store. */
-export const storeCursors: readonly string[] = [streamsCursor, 'machine/loglog/jobs'];
+export const storeCursors: readonly string[] = [...placeholderCursors.keys()];
 
 /** The cursor of tiered streams, which refer to entries of the log. It prevents every trim, but no eviction. */
 export const referenceCursors: RegExp = /^archive\/streams$/;

@@ -56,10 +56,10 @@ export const migrationMutations: readonly Mutation[] = [
     'held.push(end)',
     'startOf',
   ]),
-  breaks(whole, 'trimmed-cursor-recreated', 'rebuilds a store from the commands that remain', [
-    'removed.includes(name) && position >= firstOffset',
-    'removed.includes(name)',
-    'recoverStoreCursors',
+  breaks(whole, 'placeholder-kept', 'never reclaims the records of a store without a cursor', [
+    'placeholder !== undefined && cursors.has(placeholder)',
+    'false',
+    'Orderer',
   ]),
   breaks(whole, 'store-of-other-lineage', 'takes the new log for a restored one', [
     'copied?.lineage === lineage',

@@ -11,7 +11,7 @@ import type { Logger } from '../../../common/logger.js';
 import { namedLogArchive } from '../../../common/parse/archive-url.js';
 import { formatSize } from '../../../common/wording.js';
 import { LogLogError } from '../../../proto/errors.js';
-import { isProtected } from '../../../proto/protective-cursors.js';
+import { isProtected, placeholderCursors, tombstoneOf } from '../../../proto/protective-cursors.js';
 import { oldestPeerVersion } from '../../../proto/versions.js';
 import type { Disk } from '../../disk/disk.js';
 import { DiskError } from '../../disk/disk.js';
@@ -24,6 +24,7 @@ import { saveIdentity } from '../../identity/identity.js';
 import { labelFileName } from '../../identity/replica-label.js';
 import { archiveBody } from '../../log/archive-state.js';
 import { digestOfBase, saveBase } from '../../log/base.js';
+import type { Cursors } from '../../log/cursors.js';
 import { cursorBody } from '../../log/cursors.js';
 import { batchesOf } from '../../log/recent.js';
 import { hasLeavingMachines, isSeparating, roleBody } from '../../log/role.js';
@@ -37,7 +38,6 @@ import type { Replica } from '../../replica/replica.js';
 import type { Store } from '../../replica/store.js';
 import type { LogSettings } from '../../settings/log-settings.js';
 import { archiveOff } from '../../settings/options.js';
-import { recoverStoreCursors, removedStoreCursors } from './removed-store-cursors.js';
 
 const pageBytes = 4 * 2 ** 20;
 /** Besides the copy's own: two for the default log, which begins a segment first, and the two that machines leave free. */
@@ -143,9 +143,16 @@ async function shortageOf(
 function startOf({ log, tip }: Store): number {
   const end = tip.role?.holds === 'entries' ? tip.role.recordsEnd - 1 : tip.endOffset;
   const held = [...tip.cursors].flatMap(([name, offset]) => (isProtected(name) ? offset : []));
-  if (removedStoreCursors(tip.cursors).length > 0) held.push(tip.firstOffset);
+  if (placeholdersFor(tip.cursors).length > 0) held.push(tip.firstOffset);
   const lowest = Math.min(end, ...held);
   return log.segments.findLast((start) => start <= lowest) ?? log.firstOffset;
+}
+
+/** Removing its cursor does not retire a built-in machine: its next replica may need any record that the log still has. */
+function placeholdersFor(cursors: Cursors): string[] {
+  return [...placeholderCursors].flatMap(([name, placeholder]) =>
+    cursors.has(tombstoneOf(name)) && !cursors.has(name) ? placeholder : [],
+  );
 }
 
 async function removeAttempt(disk: Disk, directory: string): Promise<void> {
@@ -182,8 +189,8 @@ async function copy(
 ): Promise<void> {
   const { store, history, trimmer } = control;
   const { archive, cursors: saved, firstOffset } = store.committed;
-  const recovered = await recoverStoreCursors(history, saved, end, signal);
-  const cursors = new Map([...saved, ...recovered]);
+  const placeholders = placeholdersFor(saved);
+  const cursors = new Map([...saved, ...placeholders.map((name) => [name, firstOffset] as const)]);
   const start = startOf(store);
   // Older packs are only in the source's archive, and so is the start of a machine that a read-only client has created. The new
   // log copies them from there, as a restored one does.
@@ -191,7 +198,8 @@ async function copy(
     isProtected(name) && Math.max(offset, firstOffset) < start;
   const keepsArchive = archive !== null && [...cursors].some(isEvicted);
   const batches: OwnBatch[] = [['archive', archiveBody(keepsArchive ? archive : null)]];
-  for (const [name, offset] of recovered) batches.push(['cursor', cursorBody(name, offset)]);
+  for (const name of placeholders)
+    batches.push(['cursor', cursorBody(name, keepsArchive ? firstOffset : start)]);
   if (start > 0) {
     const parts = (await trimmer.baseAt(start))?.parts ?? [await history.base(start)];
     await saveBase(environment.disk, directory, { offset: start, parts });

@@ -18,6 +18,7 @@ import { encodeEntries } from '../../../proto/entries.js';
 import { LogLogError, withOutcome } from '../../../proto/errors.js';
 import {
   isConsumerCursor,
+  placeholderCursors,
   tombstoneOf,
   tombstoneOffset,
 } from '../../../proto/protective-cursors.js';
@@ -278,7 +279,10 @@ export class Orderer {
       return this.confirm();
     const committed = this.#commitOwn('cursor', cursorBody(name, offset, hold));
     this.#cursorRun = { from, endChain: this.#store.tip.endChain };
-    await committed;
+    // The placeholder is removed after the save, so one of the two cursors holds the log at every offset.
+    const placeholder = offset === undefined ? undefined : placeholderCursors.get(name);
+    const isReplaced = placeholder !== undefined && cursors.has(placeholder);
+    await (isReplaced ? Promise.all([committed, this.saveCursor(placeholder)]) : committed);
   }
 
   /**

@@ -14,6 +14,7 @@ import type { MixedLog } from './mixed-log.js';
 const archive = 's3://bucket/old';
 const jobs = 'loglog/jobs';
 const jobsCursor = `machine/${jobs}`;
+const placeholder = 'machine/loglog/migrated-jobs';
 
 function commands(log: MixedLog, count: number): void {
   for (let i = 0; i < count; i += 1) log.command('m', `command ${i}`, 5000);
@@ -250,7 +251,11 @@ t.test('a built-in machine whose cursor was removed keeps its commands', async (
   t.same(await site.run(site.linesOf('m')), site.old.lines.get('m'));
   // Reclaiming must not take the records before the machine is opened.
   await site.pass(30_000);
+  const cursorNames = async () =>
+    (await site.run(site.cursorNames(site.admin.log('_machines')))).toSorted();
+  t.same(await cursorNames(), [placeholder, 'machine/m']);
   t.same(await site.run(site.linesOf(jobs)), site.old.lines.get(jobs));
+  t.same(await cursorNames(), [jobsCursor, 'machine/m']);
 });
 
 /** Returns a running cluster whose default log no longer starts at offset 0. */
@@ -285,7 +290,8 @@ t.test(
 t.test('a built-in machine whose snapshot was trimmed is not rebuilt from the rest', async (t) => {
   const site = await trimmed(t);
   await site.mix(directory, (log) => {
-    log.cursor(jobsCursor, 0);
+    // A position that was saved by hand does not prove that a snapshot follows.
+    log.cursor(jobsCursor, log.end);
     log.record(jobs, 'a command after the trimmed snapshot');
     log.removeCursor(jobsCursor);
     commands(log, 3);
@@ -310,10 +316,35 @@ t.test(
     site.start();
     t.same(await site.run(site.linesOf('m')), site.old.lines.get('m'));
     await site.pass(30_000);
-    t.equal(await site.run(site.admin.cursor(jobsCursor).position()), 0);
+    t.equal(await site.run(site.admin.cursor(placeholder).position()), 0);
     t.same(await site.run(site.linesOf(jobs)), site.old.lines.get(jobs));
   },
 );
+
+t.test('the last store of a built-in machine without a cursor can catch up', async (t) => {
+  const site = await trimmed(t);
+  let point = { end: 0, chain: '' };
+  await site.mix(directory, (log) => {
+    log.lines.set(jobs, ['only in the store']);
+    log.cursor(jobsCursor, 0);
+    point = log.point;
+    for (let i = 0; i < 40; i += 1) log.command(jobs, `command ${i}`, 5000);
+    log.removeCursor(jobsCursor);
+    commands(log, 3);
+  });
+  site.start();
+  t.same(await site.run(site.linesOf('m')), site.old.lines.get('m'));
+  await site.pass(30_000);
+  const { lineage } = await site.run(site.admin.end());
+  const openStore = async () => {
+    const store = await KeyValueStore.open(new MemoryStateDisk(site.cluster.clock));
+    store.transact(() => store.state.set('lines', ['only in the store']));
+    await store.advance(point.end, { lineage, version: 1, point });
+    return store;
+  };
+  const machine = await site.run(site.open(jobs, site.admin, { store: openStore }));
+  t.same(machine.store.get('lines'), site.old.lines.get(jobs));
+});
 
 t.test('the machine log of a named log can be opened before the catalogue lists it', async (t) => {
   for (const size of [1, 3])
