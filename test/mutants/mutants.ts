@@ -338,6 +338,8 @@ export const areas: readonly Area[] = [
       'simulation/space/closed-machines.slow.js',
       'simulation/space/reclaiming.slow.js',
       'simulation/space/full-disk.slow.js',
+      'simulation/space/erasure.slow.js',
+      'machine/store-rewrite.test.js',
     ],
   },
   {
