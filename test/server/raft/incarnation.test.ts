@@ -77,6 +77,15 @@ t.test('who was welcomed votes in later terms only', async (t) => {
   }
 });
 
+t.test('an admitted node does not campaign until its log names its incarnation', async (t) => {
+  for (const founding of [foundingOf(['b'], ['a']), optionsOfB.founding]) {
+    const raft = strangerB(held, { ...optionsOfB, founding });
+    raft.step(from('a', welcome(4)));
+    t.strictSame(sent(tick(raft, 100), 'voteRequest'), []);
+    t.match(raft, { admitted: true, role: 'follower', term: 4 });
+  }
+});
+
 t.test('a welcome is answered each time, and changes nothing for who knows it', async (t) => {
   const raft = strangerB(held);
   raft.step(from('a', welcome(4)));
