@@ -1,5 +1,6 @@
 /** The network hops of one awaited call. Every hop takes the same virtual time, and nothing else takes any. */
 import t from 'tap';
+import { lateReplyMs } from '../../../client/timing.js';
 import { ownNodeWaitMs } from '../../../machine/end-requests.js';
 import type { PeerMessage } from '../../../server/peers/peer-messages.js';
 import { firstSeed } from '../../support/seeds.js';
@@ -55,6 +56,15 @@ t.test('with five voters, it takes 4, unless another round is in progress', asyn
 t.test("a follower's write takes 2 hops, also directly after another", async (t) => {
   const { member, hops } = await start();
   t.strictSame(await hops(() => member.keys.set('key', 1)), [2]);
+});
+
+t.test("a follower's write does not wait for the acknowledgements of earlier ones", async (t) => {
+  const { cluster, leader, member, hopsOf } = await start();
+  // The leader hears no follower, so it acknowledges nothing.
+  cluster.peers.passesInOtherLogs = (from) => from === leader.id;
+  for (let elapsedMs = 0; elapsedMs <= lateReplyMs + 2 * hopMs; elapsedMs += 2 * hopMs) {
+    t.equal(await hopsOf(() => member.keys.set('key', elapsedMs)), 2);
+  }
 });
 
 t.test("a client's stream append takes 4 hops, also to every shard", async (t) => {
