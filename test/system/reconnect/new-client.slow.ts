@@ -57,7 +57,8 @@ async function runSchedule(t: Test, site: Site, seed: number): Promise<void> {
   t.same(await Promise.all(programs.map(exits)), [true, true, true], 'all exit beside a lost host');
 }
 
-t.jobs = 4;
+// Each schedule runs five processes, whose calls have their default timeouts.
+t.jobs = 2;
 t.setTimeout(20 * 60_000);
 
 for (const seed of seeds(1, 4)) {
