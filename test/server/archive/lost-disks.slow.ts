@@ -7,7 +7,7 @@ import t from 'tap';
 import { quiet } from '../../../common/logger.js';
 import { open } from '../../../index.js';
 import type { Client } from '../../../index.js';
-import { freePorts, HostProcess, until } from '../../support/host-process.js';
+import { freePorts, HostProcess, until, untilCommandSucceeds } from '../../support/host-process.js';
 import { loglogProgram } from '../../support/program.js';
 import { S3Proxy } from '../../support/s3-proxy.js';
 import { archiveUrl, s3Variables, startSeaweed, withoutSeaweed } from '../../support/seaweed.js';
@@ -25,9 +25,10 @@ const program = `
   });
   const orders = client.log('orders');
   if (process.env.WRITE) {
-    await keys.set('key', 'value');
     await client.logs.create('orders');
     await orders.append('order');
+    // The key comes last, because a process that finds it reads the log.
+    await keys.set('key', 'value');
     for (const log of [client, orders]) {
       const { end } = await log.end();
       while (!(await log.status()).nodes.some((node) => node.archive?.archivedOffset >= end)) await sleep(200);
@@ -73,6 +74,12 @@ t.test('three nodes with a file archive', async (t) => {
   };
   const [n1, n2, n3] = [startNode('n1', { WRITE: '1' }), startNode('n2'), startNode('n3')];
   t.equal(await outcomeOf(n1), 'found: value,order');
+  // A log is ready with two replicas, so n2 may still be waiting for its admission.
+  const health = [process.execPath, loglogProgram, 'health', '--data', 'data of n1'];
+  await untilCommandSucceeds(
+    'a healthy cluster',
+    async () => (await new HostProcess(t, directory, health).exited) === 0,
+  );
   await lose(n3, 'n3');
   const replaced = startNode('n3');
   t.equal(await outcomeOf(replaced), 'found: value,order', 'a replaced member is not refused');
