@@ -50,9 +50,13 @@ await until(
     const jobs = await queue.getCompleted();
     for (const job of jobs) assert.ok(job.returnvalue === result);
     for (const { id = '' } of jobs) verified.add(id);
-    // `clean` begins with the oldest, so it leaves the jobs that have finished since.
     await jobs.pop()?.remove();
-    if (jobs.length > 0) await queue.clean(0, jobs.length);
+    // `clean` begins with the oldest timestamp, and a result that commits later may have an earlier one.
+    const counts = await queue.getJobCounts('active', 'completed');
+    const isSettled = counts['active'] === 0 && counts['completed'] === jobs.length;
+    if (isSettled && jobs.length > 0) await queue.clean(0, jobs.length);
+    // The events keep up to 32 MiB of results.
+    await queue.trimEvents(0);
     return verified.size === jobCount;
   },
   patienceMs,

@@ -117,7 +117,7 @@ t.test('a disk that is full of jobs is emptied by its workers', { skip }, async 
 });
 
 t.test(
-  'workers stop before their results fill the disk, and resume after clean',
+  'workers stop before their results fill the disk, and resume after a removal',
   { skip: atQuickSize || skip },
   async (t) => {
     const volume = await temporaryDirectory(t);
