@@ -129,8 +129,16 @@ t.test(
     const { streams } = await serveStreams(t, 3, { longPollMs });
     const url = await serveListener(t, rotating(streams.map(listenerOf)));
     await checkProtocol(t, url);
+    const list = async () => (await fetch(`${url}/v1/stream/`)).text();
     const lists = new Set<string>();
-    for (const _ of streams) lists.add(await (await fetch(`${url}/v1/stream/`)).text());
+    // The suite leaves streams that expire. A round counts if the first node's list is the same at its end.
+    await until('no stream expires during a round', async () => {
+      const first = await list();
+      lists.clear();
+      for (const _ of streams.slice(1)) lists.add(await list());
+      lists.add(first);
+      return (await list()) === first;
+    });
     t.equal(lists.size, 1, 'every node has the same streams');
   },
 );
