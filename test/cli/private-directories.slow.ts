@@ -55,7 +55,8 @@ async function runApplication(directory: string, archive: string, store: string)
     apply: add,
   });
   await machine.submit('1');
-  for (const log of [client, client.log('orders')]) await untilArchived(log);
+  for (const log of [client, client.log('orders'), client.log('_machines')])
+    await untilArchived(log);
 }
 
 t.test('the directories of an application, and all their copies', async (t) => {

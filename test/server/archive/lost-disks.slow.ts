@@ -29,7 +29,7 @@ const program = `
     await orders.append('order');
     // The key comes last, because a process that finds it reads the log.
     await keys.set('key', 'value');
-    for (const log of [client, orders]) {
+    for (const log of [client, orders, client.log('_machines')]) {
       const { end } = await log.end();
       while (!(await log.status()).nodes.some((node) => node.archive?.archivedOffset >= end)) await sleep(200);
     }
