@@ -1,12 +1,13 @@
 // Which files of `npm test` share a process. Loading and warming up the product takes longer than most files do.
 // An entry is the beginning of a path below test/, so a new file does not move any other.
 
-/** These change or measure the whole process. */
+/** These change or measure the whole process. The list also applies to the simulations; see slow-phases.mjs. */
 const alone = [
   'cli/output.test',
   'embed/idle-threads.test',
   'server/api/flow-control.test',
   'server/observe/tracing.test',
+  'simulation/log/segment-memory.slow',
 ];
 
 /** Longest first. Three run at a time, because some often wait. A file is in the group with its longest entry. */
@@ -29,9 +30,18 @@ export function matches(file, entry) {
   return file.startsWith(`dist/test/${entry}`);
 }
 
+/**
+ * Returns the file's entry in `alone`, if it needs its own process.
+ *
+ * @param {string} file
+ */
+export function aloneEntryOf(file) {
+  return alone.find((entry) => matches(file, entry));
+}
+
 /** @param {string} file */
 function groupOf(file) {
-  const own = alone.find((entry) => matches(file, entry));
+  const own = aloneEntryOf(file);
   if (own !== undefined) return own;
   const [[name]] = Object.entries(groups)
     .flatMap(([name, entries]) => entries.map((entry) => [name, entry]))

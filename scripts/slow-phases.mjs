@@ -1,17 +1,19 @@
 // How the slow tests run, which their folder decides. Simulations use a core each, and would starve the clusters that run in
 // real time, so they run before those, or beside them at a low priority.
-import { matches } from './fast-groups.mjs';
+import { dirname } from 'node:path/posix';
+import { aloneEntryOf, matches } from './fast-groups.mjs';
 import { ownProcess } from './run-tap.mjs';
 
 /** These start first, so that no long file is left to run alone. An entry is the beginning of a path below test/. */
 const longestFirst = [
+  'simulation/streams/',
   'simulation/liveness/',
-  'simulation/cluster/sim.',
+  'simulation/cli/',
+  'simulation/cluster/',
   'simulation/space/',
   'simulation/disasters/',
   'simulation/model/',
   'simulation/operator/',
-  'simulation/streams/',
   'project/package.',
   'compat/',
   'streams/conformance.',
@@ -66,6 +68,24 @@ export function variablesOf({ size, seed, count }) {
  */
 export function seededProcess(file) {
   return { ...ownProcess(file), ...(isFast(file) && { shared: 'seeded' }) };
+}
+
+/**
+ * At quick size, loading and warming up the product takes as long as a typical simulation, so the simulations of a folder
+ * share a process, which is named after the folder.
+ *
+ * @type {(files: string[]) => TestProcess[]}
+ */
+export function quickProcesses(files) {
+  const simulations = files.filter(
+    (file) => phaseOf(file) === 'simulations' && aloneEntryOf(file) === undefined,
+  );
+  const shared = Array.from(new Set(simulations.map(dirname)), (folder) => ({
+    name: ownProcess(folder).name,
+    files: simulations.filter((file) => dirname(file) === folder),
+    shared: /** @type {const} */ ('whole'),
+  }));
+  return [...shared, ...files.filter((file) => !simulations.includes(file)).map(ownProcess)];
 }
 
 /** @type {(failed: FailedSeed) => TestProcess} */

@@ -59,6 +59,15 @@ function compiledPath(given) {
 }
 
 /**
+ * Tap's filters apply to top-level tests, which in a shared process are the files.
+ *
+ * @param {string[]} options
+ */
+export function filtersTests(options) {
+  return options.some((each) => /^(-[gO]|--grep|--only)/.test(each));
+}
+
+/**
  * An empty variable is treated as unset.
  *
  * @returns {{ seed?: string, count?: string }}

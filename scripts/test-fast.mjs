@@ -3,7 +3,13 @@
 // `npm test -- --group=NAME` runs one shared process.
 import { groupFiles } from './fast-groups.mjs';
 import { ownProcess, runProcesses, sourceOf, testFiles } from './run-tap.mjs';
-import { commandWith, refuse, seedsFromVariables, splitArguments } from './test-arguments.mjs';
+import {
+  commandWith,
+  filtersTests,
+  refuse,
+  seedsFromVariables,
+  splitArguments,
+} from './test-arguments.mjs';
 
 const groupOption = '--group=';
 
@@ -25,9 +31,7 @@ function selectGroups() {
 /** @returns {import('./run-tap.mjs').TestProcess[]} */
 function selectProcesses() {
   const groups = selectGroups();
-  // Tap's filters apply to top-level tests, which in a shared process are the files.
-  if (options.some((each) => /^(-[gO]|--grep|--only)/.test(each)))
-    return groups.flatMap((group) => group.files).map(ownProcess);
+  if (filtersTests(options)) return groups.flatMap((group) => group.files).map(ownProcess);
   return groups.map((group) => ({
     ...group,
     shared: 'whole',

@@ -5,7 +5,7 @@
 //   --omit=FOLDER  excludes a folder
 //   --seeded       only the tests that depend on the seed, without the replays of failed seeds
 //   --record       adds the seed of each randomized test that fails to test/failed-seeds.txt
-//   --list         prints the processes of the run
+//   --list         prints the files and the replays of the run
 import { randomInt } from 'node:crypto';
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -13,8 +13,14 @@ import { dirname, join } from 'node:path';
 import { bundleCli } from './bundle-cli.mjs';
 import { lineOf, readFailedSeeds, recordFailedSeed } from './failed-seeds.mjs';
 import { ownProcess, printsDirectly, root, runProcesses, sourceOf, testFiles } from './run-tap.mjs';
-import { phasesOf, replayOf, seededProcess, variablesOf } from './slow-phases.mjs';
-import { commandWith, refuse, seedsFromVariables, splitArguments } from './test-arguments.mjs';
+import { phasesOf, quickProcesses, replayOf, seededProcess, variablesOf } from './slow-phases.mjs';
+import {
+  commandWith,
+  filtersTests,
+  refuse,
+  seedsFromVariables,
+  splitArguments,
+} from './test-arguments.mjs';
 
 /** @typedef {import('./failed-seeds.mjs').SeededRun} SeededRun */
 /** @typedef {import('./slow-phases.mjs').Phase} Phase */
@@ -59,9 +65,10 @@ function selectPhases() {
   const failedSeeds = isSeededOnly ? [] : readFailedSeeds(join(root, failedSeedsFile));
   // The gate omits a folder that the coverage runs, but the coverage replays no seeds.
   const named = splitArguments(commandLine.filter((each) => !each.startsWith('--omit=')));
+  const files = [...slow, ...seeded].filter(isInFolders);
   return phasesOf([
     ...given.map(ownProcess),
-    ...[...slow, ...seeded].filter(isInFolders).map(seededProcess),
+    ...(isQuick && !filtersTests(tapOptions) ? quickProcesses(files) : files.map(seededProcess)),
     ...failedSeeds.filter(({ file }) => named.isInFolders(file)).map(replayOf),
   ]);
 }
@@ -96,6 +103,7 @@ function runPhase({ name, jobs, processes }, env, isBackground = false) {
       console.log(`# To repeat it: ${repeatFile(file, replayed ?? ownRun)}`);
       if (replayed === undefined) reportSeed(file);
     },
+    repeatProcess: (folder) => commandOf(ownRun, ['--quick', `test/${folder}`]),
   });
 }
 
@@ -134,9 +142,14 @@ async function run(phases) {
   }
 }
 
+/** @param {import('./slow-phases.mjs').TestProcess} testProcess */
+function namesOf({ name, files, replayed }) {
+  return replayed === undefined ? files.map((file) => ownProcess(file).name) : [name];
+}
+
 const selected = selectPhases();
 if (selected.length === 0)
   refuse("no *.slow.ts file is selected; use 'npm test' for *.test.ts files");
 if (args.includes('--list'))
-  console.log(selected.flatMap(({ processes }) => processes.map(({ name }) => name)).join('\n'));
+  console.log(selected.flatMap(({ processes }) => processes.flatMap(namesOf)).join('\n'));
 else process.exitCode = (await run(selected)) ? 0 : 1;

@@ -9,7 +9,7 @@ import { filesBelow, readText, repositoryRoot } from './repository.js';
 
 const script = (name: string) => import(pathToFileURL(join(repositoryRoot, 'scripts', name)).href);
 const { readFailedSeeds, recordFailedSeed } = await script('failed-seeds.mjs');
-const { replayOf } = await script('slow-phases.mjs');
+const { quickProcesses, replayOf } = await script('slow-phases.mjs');
 
 t.test(
   'the gate runs every slow file outside test/third-party, and every failed seed',
@@ -29,6 +29,23 @@ t.test(
     t.same(listed.trim().split('\n').toSorted(), own.toSorted());
   },
 );
+
+t.test('at quick size, only the simulations of one folder share a process', async (t) => {
+  const compiled = (name: string): string => `dist/test/${name}.slow.js`;
+  const names = ['log/a', 'logs/a', 'log/b', 'log/segment-memory'].map(
+    (name) => `simulation/${name}`,
+  );
+  const own = (name: string) => ({ name: `${name}.slow`, files: [compiled(name)] });
+  t.strictSame(quickProcesses([...names, 'cli/a', 'cli/b'].map(compiled)), [
+    {
+      name: 'simulation/log',
+      files: ['simulation/log/a', 'simulation/log/b'].map(compiled),
+      shared: 'whole',
+    },
+    { name: 'simulation/logs', files: [compiled('simulation/logs/a')], shared: 'whole' },
+    ...['simulation/log/segment-memory', 'cli/a', 'cli/b'].map(own),
+  ]);
+});
 
 t.test('every test is in one part of .ci/run', async (t) => {
   const [, table = ''] = /^declare -A folders=\(([^)]+)\)/m.exec(readText('.ci/parts.sh')) ?? [];
