@@ -1,19 +1,26 @@
 // Starts tap on processes that it runs in a given order.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { closeSync, existsSync, mkdirSync, mkdtempSync, readdirSync } from 'node:fs';
+import {
+  appendFileSync,
+  closeSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+} from 'node:fs';
 import { openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { constants, getPriority, setPriority } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { summarizer } from './tap-summary.mjs';
+import { readJournal } from './test-journal.mjs';
 
 export const root = dirname(dirname(fileURLToPath(import.meta.url)));
 const plainTests = new URL('plain-tests.mjs', import.meta.url).href;
 const testProcess = new URL('test-process.mjs', import.meta.url).href;
 
-/** The summary lists the files of shared processes that take at least this long, and so should be slow tests. */
+/** A run lists the files of shared processes that take at least this long, and so should be slow tests. */
 const listedMsMin = 20_000;
 
 /** How much of the tests' standard error a failed run shows. */
@@ -27,6 +34,16 @@ const errorLinesMax = 100;
  *   it, the only file runs as the main program.
  * @property {Record<string, string>} [env] An empty value removes a variable.
  * @property {boolean} [collectsRarely] Trades memory for speed.
+ * @property {Record<string, import('./passed-files.mjs').PassRecord>} [passRecords] What to write when a file has passed.
+ */
+
+/** @typedef {import('./test-journal.mjs').FileRecord} FileRecord */
+
+/**
+ * @typedef {object} RunResult
+ * @property {boolean} passed
+ * @property {{ testProcess: TestProcess, records: FileRecord[] }[]} failures The processes that failed. There are none if
+ *   the run was interrupted.
  */
 
 /**
@@ -34,7 +51,6 @@ const errorLinesMax = 100;
  * @property {string[]} args For tap.
  * @property {NodeJS.ProcessEnv} env
  * @property {(file: string, testProcess: TestProcess) => void} onFailure Prints how to repeat a file.
- * @property {boolean} [isBackground] Gives the processes a low CPU priority.
  * @property {(name: string) => string} [repeatProcess] The command that repeats a process of several files.
  */
 
@@ -65,16 +81,10 @@ export function ownProcess(file) {
  * cannot reach the loopback servers.
  */
 function inheritedVariables() {
-  const harmful = /^(LOGLOG_|TAP_(GREP|ONLY|INVERT)$|NODE_USE_ENV_PROXY$)/;
+  const harmful = /^(LOGLOG_|TAP_(GREP|ONLY|INVERT)$|NODE_USE_ENV_PROXY$|TEST_REPORT$)/;
   const kept = Object.entries(process.env).filter(([name]) => !harmful.test(name));
   // In a container, every node would warn that its temporary directory is not on a volume; see common/disposable-data.ts.
   return { ...Object.fromEntries(kept), _LOGLOG_DISPOSABLE: 'true' };
-}
-
-/** About a tenth of the CPU share of this process. The lowest priority would starve on a host with other work. */
-function backgroundPriority() {
-  const { PRIORITY_BELOW_NORMAL, PRIORITY_LOW } = constants.priority;
-  return Math.min(getPriority() + PRIORITY_BELOW_NORMAL, PRIORITY_LOW);
 }
 
 /**
@@ -82,7 +92,7 @@ function backgroundPriority() {
  *
  * @param {string[]} args
  */
-export function printsDirectly(args) {
+function printsDirectly(args) {
   return args.some((each) => /^(-R|--reporter|-h$|--help$)/.test(each));
 }
 
@@ -95,10 +105,9 @@ let interruption;
  * @param {string[]} args
  * @param {NodeJS.ProcessEnv} env
  * @param {string} [errorFile] Receives standard error. With it, the output is summarized.
- * @param {boolean} [isBackground]
  * @returns {Promise<boolean>} Whether it succeeded.
  */
-async function runTap(args, env, errorFile, isBackground = false) {
+async function runTap(args, env, errorFile) {
   if (interruption !== undefined) return false;
   const errors = errorFile === undefined ? undefined : openSync(join(root, errorFile), 'w');
   // npm has put the programs of the packages on the path.
@@ -108,7 +117,6 @@ async function runTap(args, env, errorFile, isBackground = false) {
     env: { ...inheritedVariables(), ...env },
     shell: process.platform === 'win32',
   });
-  if (isBackground && tap.pid !== undefined) setPriority(tap.pid, backgroundPriority());
   if (errors !== undefined) {
     closeSync(errors);
     createInterface(tap.stdout).on('line', summarizer(console.log));
@@ -126,9 +134,6 @@ async function runTap(args, env, errorFile, isBackground = false) {
   return status === 0 && interruption === undefined;
 }
 
-/** @type {Promise<boolean> | undefined} Concurrent phases share one build. */
-let building;
-
 /** Tap would notice a change of its plugins only after it has loaded the old ones. Building takes longer than most tests. */
 async function buildTap() {
   const settings = readFileSync(join(root, '.taprc'), 'utf8');
@@ -144,10 +149,10 @@ async function buildTap() {
  *
  * @param {TestProcess[]} processes
  * @param {RunOptions} options
- * @returns {Promise<boolean>} Whether all tests passed.
+ * @returns {Promise<RunResult>}
  */
 export async function runProcesses(processes, options) {
-  if (!(await (building ??= buildTap()))) return false;
+  if (!(await buildTap())) return { passed: false, failures: [] };
   mkdirSync(join(root, '.tap'), { recursive: true });
   const directory = `.tap/${basename(mkdtempSync(join(root, '.tap', 'run-')))}`;
   try {
@@ -158,20 +163,23 @@ export async function runProcesses(processes, options) {
     const errorFile = `${directory}/errors`;
     const passed = printsDirectly(options.args)
       ? await runTap(args, env)
-      : await runTap(['--reporter=tap', ...args], env, errorFile, options.isBackground);
-    if (interruption !== undefined) return false;
+      : await runTap(['--reporter=tap', ...args], env, errorFile);
+    if (interruption !== undefined) return { passed: false, failures: [] };
     const failed = linesOf(failures);
-    const journals = entries.map(readJournal);
+    const journals = entries.map((entry) => readJournal(join(root, `${entry}.journal`)));
+    reportFiles(processes, journals);
     printTimes(journals.filter((records) => records.length > 1).flat());
     const errors = passed ? [] : linesOf(errorFile).slice(-errorLinesMax);
     if (errors.length > 0)
       console.error(
         ['# Standard error of all tests, including those that passed:', ...errors].join('\n'),
       );
-    for (const [index, each] of processes.entries()) {
-      if (failed.includes(entries[index])) printFailures(each, journals[index], options);
-    }
-    return passed;
+    const failedProcesses = processes
+      .map((testProcess, index) => ({ testProcess, records: journals[index] }))
+      .filter((_, index) => failed.includes(entries[index]));
+    for (const { testProcess, records } of failedProcesses)
+      settleFailure(testProcess, records, options);
+    return { passed, failures: failedProcesses };
   } finally {
     rmSync(join(root, directory), { recursive: true, force: true });
   }
@@ -192,17 +200,26 @@ function linesOf(path) {
   return readFileSync(join(root, path), 'utf8').split('\n').filter(Boolean);
 }
 
-/** @typedef {import('./test-process.mjs').FileRecord} FileRecord */
-
 /**
- * The last record of each file that has started.
+ * Appends a line for each file to TEST_REPORT, from which `.ci/run` builds its summary.
  *
- * @param {string} entry
- * @returns {FileRecord[]}
+ * @type {(processes: TestProcess[], journals: FileRecord[][]) => void}
  */
-function readJournal(entry) {
-  const records = linesOf(`${entry}.journal`).map((line) => JSON.parse(line));
-  return [...new Map(records.map((record) => [record.file, record])).values()];
+function reportFiles(processes, journals) {
+  const path = process.env.TEST_REPORT;
+  if (!path) return;
+  const lines = processes.flatMap(({ replayed }, index) =>
+    journals[index].map(({ file, elapsedMs, passed, lacksTool }) => {
+      const notes = [
+        replayed && `seed ${replayed.seed}`,
+        !passed && (elapsedMs === undefined ? 'did not end' : 'failed'),
+        lacksTool && 'lacks a tool',
+      ];
+      const seconds = elapsedMs === undefined ? '?' : (elapsedMs / 1000).toFixed(1);
+      return `${seconds.padStart(7)} s  ${[sourceOf(file), ...notes.filter(Boolean)].join(', ')}\n`;
+    }),
+  );
+  appendFileSync(path, lines.join(''));
 }
 
 /** @param {FileRecord[]} records */
@@ -212,11 +229,18 @@ function printTimes(records) {
     console.log(`# Took ${Math.round(elapsedMs / 1000)} s: ${sourceOf(file)}`);
 }
 
-/** @type {(testProcess: TestProcess, records: FileRecord[], options: RunOptions) => void} */
-function printFailures(testProcess, records, { onFailure, repeatProcess }) {
-  const { name, files } = testProcess;
+/**
+ * Prints the files of a failed process, and withdraws the passes that it should not have recorded.
+ *
+ * @type {(testProcess: TestProcess, records: FileRecord[], options: RunOptions) => void}
+ */
+function settleFailure(testProcess, records, { onFailure, repeatProcess }) {
+  const { name, files, passRecords } = testProcess;
   const isAlone = files.length === 1;
   const failed = isAlone ? files : records.filter(({ passed }) => !passed).map(({ file }) => file);
+  if (passRecords !== undefined)
+    for (const file of failed.length > 0 ? failed : files)
+      rmSync(passRecords[file].path, { force: true });
   for (const file of failed) {
     console.log(`# Failed: ${sourceOf(file)}`);
     onFailure(file, testProcess);

@@ -1,5 +1,5 @@
 // How the slow tests run, which their folder decides. Simulations use a core each, and would starve the clusters that run in
-// real time, so they run before those, or beside them at a low priority.
+// real time, so they run before those.
 import { dirname } from 'node:path/posix';
 import { aloneEntryOf, matches } from './fast-groups.mjs';
 import { ownProcess } from './run-tap.mjs';

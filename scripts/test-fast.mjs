@@ -39,7 +39,7 @@ function selectProcesses() {
   }));
 }
 
-const passed = await runProcesses([...files.map(ownProcess), ...selectProcesses()], {
+const { passed } = await runProcesses([...files.map(ownProcess), ...selectProcesses()], {
   args: options.filter((each) => !each.startsWith(groupOption)),
   env: {
     TEST_SEED: seeds.seed,

@@ -1,19 +1,11 @@
 // Runs test files inside a process that tap has started (run-tap.mjs).
-import { appendFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { once } from 'node:events';
 import { resolve } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { setFlagsFromString } from 'node:v8';
-
-/**
- * A line of the journal. One is written before each file starts, so that a crash or a hang can be attributed.
- *
- * @typedef {object} FileRecord
- * @property {string} file
- * @property {number} [elapsedMs]
- * @property {boolean} [passed]
- */
+import { Journal } from './test-journal.mjs';
 
 /** @typedef {Omit<import('./run-tap.mjs').TestProcess, 'name'> & { journal?: string }} Plan */
 
@@ -25,8 +17,9 @@ export async function run(plan) {
   }
   refuseWildcardSignals();
   if (plan.collectsRarely) collectRarely();
-  if (plan.shared === undefined) await runAsMain(plan.files[0], plan.journal);
-  else await runAsSubtests(plan);
+  const journal = new Journal(plan.journal);
+  if (plan.shared === undefined) await runAsMain(plan, journal);
+  else await runAsSubtests(plan, journal);
 }
 
 /**
@@ -51,30 +44,23 @@ function collectRarely() {
     setFlagsFromString('--external-memory-accounted-in-global-limit');
 }
 
-/**
- * Returns the function that records the end of the file.
- *
- * @type {(file: string, journal: string | undefined) => (result: Pick<FileRecord, 'passed'>) => void}
- */
-function recordStart(file, journal) {
-  const startMs = performance.now();
-  /** @param {FileRecord} record */
-  const append = (record) => {
-    if (journal !== undefined) appendFileSync(journal, `${JSON.stringify(record)}\n`);
-  };
-  append({ file });
-  return (result) =>
-    append({ file, ...result, elapsedMs: Math.round(performance.now() - startMs) });
+/** @type {(plan: Plan, record: import('./test-journal.mjs').FileRecord) => void} */
+function recordPass({ passRecords }, { file, passed, lacksTool }) {
+  const record = passRecords?.[file];
+  if (record !== undefined && passed && !lacksTool) writeFileSync(record.path, record.digest);
 }
 
 /** Two runs may share a checkout. */
 const testdirOf = (file) =>
   resolve('.tap', 'fixtures', `${file.replaceAll('/', '-')}-${process.pid}`);
 
-async function startTap() {
-  const { default: root } = await import('tap');
+/** @param {Journal} journal */
+async function startTap(journal) {
+  const tap = await import('tap');
+  const root = tap.default;
   // This installs tap's signal handlers. They cannot run during an endless loop, which would then outlive the run.
   root.pipe(process.stdout);
+  journal.observe(tap);
   process.removeAllListeners('SIGINT').removeAllListeners('SIGTERM');
   // Tap passes no signal on to its processes.
   process.once('disconnect', () => process.exit(1));
@@ -82,19 +68,22 @@ async function startTap() {
   return root;
 }
 
-/** @type {(file: string, journal: string | undefined) => Promise<void>} */
-async function runAsMain(file, journal) {
-  const recordEnd = recordStart(file, journal);
+/** @type {(plan: Plan, journal: Journal) => Promise<void>} */
+async function runAsMain(plan, journal) {
+  const [file] = plan.files;
+  journal.start(file);
   process.argv[1] = resolve(file);
-  const root = await startTap();
+  const root = await startTap(journal);
   root.testdirName = testdirOf(file);
   let isLoaded = false;
   process.once('exit', (status) => {
     // Tap would report both as a success. A file that skips itself gives a reason.
     const { planEnd, planComment } = root.parser;
     const isSkipped = planEnd === 0 && !['', 'no tests found'].includes(planComment);
-    recordEnd({ passed: status === 0 });
-    if (isSkipped || (isLoaded && root.count > 0)) return;
+    const hasRun = isSkipped || (isLoaded && root.count > 0);
+    const isComplete = isSkipped || root.results?.ok === true;
+    recordPass(plan, journal.end(status === 0 && hasRun && isComplete));
+    if (hasRun) return;
     console.error(`${file} ${isLoaded ? 'has no tests' : 'ended while it was loading'}`);
     process.exitCode ||= 1;
   });
@@ -102,9 +91,10 @@ async function runAsMain(file, journal) {
   isLoaded = true;
 }
 
-/** @param {Plan} plan */
-async function runAsSubtests({ files, shared, journal }) {
-  const root = await startTap();
+/** @type {(plan: Plan, journal: Journal) => Promise<void>} */
+async function runAsSubtests(plan, journal) {
+  const { files, shared } = plan;
+  const root = await startTap(journal);
   const seededTests = shared === 'seeded' ? await import('./seeded-tests.mjs') : undefined;
   const test = root.test.bind(root);
   const timeoutMs = root.options.timeout ?? 0;
@@ -115,7 +105,7 @@ async function runAsSubtests({ files, shared, journal }) {
   // All files are queued at once, because tap ends as soon as both its queue and the event loop are empty.
   for (const file of files) {
     void test(file, { testdir: testdirOf(file) }, async (t) => {
-      const recordEnd = recordStart(file, journal);
+      journal.start(file);
       const errorsBefore = uncaughtErrors;
       // The timeout applies to each file.
       root.setTimeout(timeoutMs);
@@ -123,7 +113,7 @@ async function runAsSubtests({ files, shared, journal }) {
         await drain();
         root.setTimeout(0);
         restoreEnv(env);
-        recordEnd({ passed: t.passing() && uncaughtErrors === errorsBefore });
+        recordPass(plan, journal.end(t.passing() && uncaughtErrors === errorsBefore));
       });
       const subtest = t.test.bind(t);
       const teardown = t.teardown.bind(t);

@@ -1,18 +1,21 @@
 // Runs the slow tests (*.slow.ts) of the given files and folders, or of all folders but test/third-party. By default, it runs
 // them and the randomized tests of `npm test` at full size, with a new seed or with LOGLOG_SEED. Other options go to tap.
 //
-//   --quick        quick size and fixed seeds, as in the gate
-//   --omit=FOLDER  excludes a folder
-//   --seeded       only the tests that depend on the seed, without the replays of failed seeds
-//   --record       adds the seed of each randomized test that fails to test/failed-seeds.txt
-//   --list         prints the files and the replays of the run
+//   --quick             quick size and fixed seeds, as in the gate
+//   --omit=FOLDER       excludes a folder
+//   --seeded            only the tests that depend on the seed, without the replays of failed seeds
+//   --record            adds the seed of each randomized test that fails to test/failed-seeds.txt
+//   --resume=DIRECTORY  records each file that passes, and skips those that have passed with their current inputs
+//   --retry=LIST        runs a failed real-time file once more, alone, and adds it to that list if it then passes
+//   --list              prints the files and the replays of the run
 import { randomInt } from 'node:crypto';
-import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { appendFileSync, existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
 import { bundleCli } from './bundle-cli.mjs';
 import { lineOf, readFailedSeeds, recordFailedSeed } from './failed-seeds.mjs';
-import { ownProcess, printsDirectly, root, runProcesses, sourceOf, testFiles } from './run-tap.mjs';
+import { withoutPassed } from './passed-files.mjs';
+import { ownProcess, root, runProcesses, sourceOf, testFiles } from './run-tap.mjs';
 import { phasesOf, quickProcesses, replayOf, seededProcess, variablesOf } from './slow-phases.mjs';
 import {
   commandWith,
@@ -24,6 +27,8 @@ import {
 
 /** @typedef {import('./failed-seeds.mjs').SeededRun} SeededRun */
 /** @typedef {import('./slow-phases.mjs').Phase} Phase */
+/** @typedef {import('./slow-phases.mjs').TestProcess} TestProcess */
+/** @typedef {import('./run-tap.mjs').RunResult} RunResult */
 
 const failedSeedsFile = 'test/failed-seeds.txt';
 
@@ -31,11 +36,11 @@ const commandLine = process.argv.slice(2);
 const { files: given, isInFolders, options: args } = splitArguments(commandLine);
 const isQuick = args.includes('--quick');
 const isSeededOnly = args.includes('--seeded');
-const ownOptions = ['--quick', '--seeded', '--record', '--list'];
-const tapOptions = args.filter((each) => !ownOptions.includes(each));
+const passedDirectory = valueOf('--resume');
+const retriedList = valueOf('--retry');
+const ownOption = /^--(quick|seeded|record|list|resume=.+|retry=.+)$/;
+const tapOptions = args.filter((each) => !ownOption.test(each));
 const timeoutSeconds = isQuick ? 900 : 1800;
-/** A file in the background may get little CPU time until the other phase has ended. */
-const backgroundTimeoutSeconds = 2700;
 const chosen = seedsFromVariables();
 
 /** @type {SeededRun} */
@@ -44,6 +49,13 @@ const ownRun = {
   seed: chosen.seed ?? (isQuick ? undefined : String(randomInt(2 ** 31))),
   count: chosen.count,
 };
+
+/** @type {(option: string) => string | undefined} */
+function valueOf(option) {
+  if (args.includes(option) || args.includes(`${option}=`))
+    refuse(`${option} needs its path in the same word: ${option}=PATH`);
+  return args.find((each) => each.startsWith(`${option}=`))?.slice(option.length + 1);
+}
 
 /** @param {string} file */
 function isRandom(file) {
@@ -58,19 +70,29 @@ function dependsOnSeed(file) {
   return [file, ...modules.filter((path) => existsSync(join(root, path)))].some(isRandom);
 }
 
-/** @returns {Phase[]} */
-function selectPhases() {
+/** @returns {TestProcess[]} */
+function selectProcesses() {
   const seeded = isQuick ? [] : testFiles('.test.js').filter(isRandom);
   const slow = testFiles('.slow.js').filter((file) => !isSeededOnly || dependsOnSeed(file));
   const failedSeeds = isSeededOnly ? [] : readFailedSeeds(join(root, failedSeedsFile));
-  // The gate omits a folder that the coverage runs, but the coverage replays no seeds.
-  const named = splitArguments(commandLine.filter((each) => !each.startsWith('--omit=')));
   const files = [...slow, ...seeded].filter(isInFolders);
-  return phasesOf([
+  return [
     ...given.map(ownProcess),
     ...(isQuick && !filtersTests(tapOptions) ? quickProcesses(files) : files.map(seededProcess)),
-    ...failedSeeds.filter(({ file }) => named.isInFolders(file)).map(replayOf),
-  ]);
+    ...failedSeeds.filter(({ file }) => isInFolders(file)).map(replayOf),
+  ];
+}
+
+/** @type {(processes: TestProcess[]) => TestProcess[]} */
+function remainingOf(processes) {
+  if (passedDirectory === undefined) return processes;
+  const left = withoutPassed(processes, passedDirectory, ownRun, tapOptions);
+  const [all, remaining] = [processes, left].map((list) => list.flatMap(namesOf).length);
+  if (remaining < all)
+    console.log(
+      `# Already passed: ${all - remaining} of ${all} files; to repeat them, delete ${passedDirectory}`,
+    );
+  return left;
 }
 
 /** @type {(run: SeededRun, words: string[]) => string} */
@@ -91,14 +113,11 @@ function reportSeed(file) {
   console.log(`# To repeat it in every run, ${failedSeedsFile} needs: ${lineOf(failed)}`);
 }
 
-/** @type {(phase: Phase, env: NodeJS.ProcessEnv, isBackground?: boolean) => Promise<boolean>} */
-function runPhase({ name, jobs, processes }, env, isBackground = false) {
-  console.log(`# Phase: ${name}, ${jobs} at a time${isBackground ? ', in the background' : ''}`);
-  const timeout = isBackground ? backgroundTimeoutSeconds : timeoutSeconds;
+/** @type {(processes: TestProcess[], jobs: number, env: NodeJS.ProcessEnv) => Promise<RunResult>} */
+function runTests(processes, jobs, env) {
   return runProcesses(processes, {
-    args: [`--jobs=${jobs}`, `--timeout=${timeout}`, ...tapOptions],
+    args: [`--jobs=${jobs}`, `--timeout=${timeoutSeconds}`, ...tapOptions],
     env,
-    isBackground,
     onFailure(file, { replayed }) {
       console.log(`# To repeat it: ${repeatFile(file, replayed ?? ownRun)}`);
       if (replayed === undefined) reportSeed(file);
@@ -108,20 +127,34 @@ function runPhase({ name, jobs, processes }, env, isBackground = false) {
 }
 
 /**
- * At quick size, real processes wait much of the time, and the simulations use the cores meanwhile.
+ * A real-time file has its own process. A second attempt could hide a race that loses data, so a verdict is final.
  *
- * @type {(phases: Phase[], env: NodeJS.ProcessEnv) => Promise<boolean>}
+ * @type {(failure: RunResult['failures'][number], env: NodeJS.ProcessEnv) => Promise<boolean>}
  */
-async function runPhases(phases, env) {
-  const [first, ...later] = phases;
-  const overlaps =
-    isQuick && first.name === 'simulations' && later.length > 0 && !printsDirectly(tapOptions);
-  const results = overlaps ? [runPhase(first, env, true)] : [];
-  for (const phase of overlaps ? later : phases) {
-    if (phase.name === 'PM2') await Promise.all(results);
-    results.push(Promise.resolve(await runPhase(phase, env)));
+async function passesOnRetry({ testProcess, records: [record] }, env) {
+  if (record === undefined) return false;
+  const source = sourceOf(record.file);
+  if (record.hasVerdict) {
+    console.log(`# Not retried, because a wrong value may be a verdict on the data: ${source}`);
+    return false;
   }
-  return (await Promise.all(results)).every(Boolean);
+  console.log(`# Running once more, alone: ${source}`);
+  if (!(await runTests([testProcess], 1, env)).passed) return false;
+  const [failure] = (record.failure ?? 'its process failed or timed out').split('\n');
+  const line = `${repeatFile(record.file, testProcess.replayed ?? ownRun)}  # ${failure}`;
+  console.log(`# Passed on retry: ${line}`);
+  appendFileSync(resolve(root, retriedList), `${line}\n`);
+  return true;
+}
+
+/** @type {(phase: Phase, env: NodeJS.ProcessEnv) => Promise<boolean>} */
+async function runPhase({ name, jobs, processes }, env) {
+  console.log(`# Phase: ${name}, ${jobs} at a time`);
+  const { passed, failures } = await runTests(processes, jobs, env);
+  if (retriedList === undefined || name === 'simulations' || failures.length === 0) return passed;
+  const results = [];
+  for (const failure of failures) results.push(await passesOnRetry(failure, env));
+  return results.every(Boolean);
 }
 
 /** @param {Phase[]} phases */
@@ -136,20 +169,23 @@ async function run(phases) {
       NODE_COMPILE_CACHE: join(directory, 'compile-cache'),
       TEST_PROGRAM: isQuick ? await bundleCli(join(directory, 'cli')) : undefined,
     };
-    return await runPhases(phases, env);
+    const results = [];
+    for (const phase of phases) results.push(await runPhase(phase, env));
+    return results.every(Boolean);
   } finally {
     rmSync(directory, { recursive: true, force: true });
   }
 }
 
-/** @param {import('./slow-phases.mjs').TestProcess} testProcess */
+/** @param {TestProcess} testProcess */
 function namesOf({ name, files, replayed }) {
   return replayed === undefined ? files.map((file) => ownProcess(file).name) : [name];
 }
 
-const selected = selectPhases();
+const selected = selectProcesses();
 if (selected.length === 0)
   refuse("no *.slow.ts file is selected; use 'npm test' for *.test.ts files");
+const phases = phasesOf(remainingOf(selected));
 if (args.includes('--list'))
-  console.log(selected.flatMap(({ processes }) => processes.flatMap(namesOf)).join('\n'));
-else process.exitCode = (await run(selected)) ? 0 : 1;
+  console.log(phases.flatMap(({ processes }) => processes.flatMap(namesOf)).join('\n'));
+else if (phases.length > 0) process.exitCode = (await run(phases)) ? 0 : 1;

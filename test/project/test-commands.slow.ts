@@ -1,42 +1,9 @@
 /** What `npm test` and `npm run test:slow` do with mistaken tests, arguments and variables. */
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { text } from 'node:stream/consumers';
-import type { Test } from 'tap';
 import t from 'tap';
-import { owned } from '../support/processes.js';
 import { until } from '../support/host-process.js';
-import { repositoryRoot } from './repository.js';
-
-const passing = `t.test('passes', async (t) => t.pass());`;
-
-/** Returns the paths. */
-function writeTests(t: Test, sources: Record<string, string>): string[] {
-  const files = Object.entries(sources).map(([name, code]) => [
-    `${name}.mjs`,
-    `import t from 'tap';\n${code}`,
-  ]);
-  const directory = t.testdir(Object.fromEntries(files));
-  return files.map(([name = '']) => join(directory, name));
-}
-
-function start(t: Test, script: 'fast' | 'slow', args: string[], variables = {}) {
-  const inherited = Object.entries(process.env).filter(([name]) => !/^(_?TAP|TEST_)/.test(name));
-  const bin = join(repositoryRoot, 'node_modules', '.bin');
-  const env = { ...Object.fromEntries(inherited), PATH: `${bin}:${process.env['PATH']}` };
-  const child = spawn(process.execPath, [`scripts/test-${script}.mjs`, ...args], {
-    cwd: repositoryRoot,
-    env: { ...env, ...variables },
-    detached: true,
-  });
-  owned(t, child);
-  const ended = Promise.all([once(child, 'exit'), text(child.stdout), text(child.stderr)]).then(
-    ([[status], stdout, stderr]) => ({ status: status as number, stdout, stderr }),
-  );
-  return { child, ended };
-}
+import { passing, start, writeTests } from './test-runs.js';
 
 t.test('a file fails unless it has run its tests, or says why not', async (t) => {
   const files = writeTests(t, {
