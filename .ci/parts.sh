@@ -6,17 +6,13 @@ newest_node_version=26.15.1
 
 # In the order of --all.
 parts=(
-  checks simulated-log simulated-features server cli project features system manual compat
+  checks simulation server cli project features system manual compat
   frameworks libraries platforms pm2 proxies toolchains node-versions mutants
 )
 
 # The parts that run the slow tests of some folders.
 declare -A folders=(
-  [simulated-log]='test/simulation/archive test/simulation/checker test/simulation/client test/simulation/cluster
-    test/simulation/identity test/simulation/log test/simulation/logs test/simulation/migration test/simulation/model
-    test/simulation/operator test/simulation/raft test/simulation/repair test/simulation/replica'
-  [simulated-features]='test/simulation/cli test/simulation/directory test/simulation/disasters test/simulation/machine
-    test/simulation/liveness test/simulation/order test/simulation/records test/simulation/space test/simulation/streams'
+  [simulation]='test/simulation'
   [server]='test/server test/client test/common test/proto test/machine test/host test/testing'
   [cli]='test/cli test/console'
   [project]='test/project test/mutants test/support'
@@ -34,7 +30,7 @@ declare -A folders=(
 
 # The arguments of `need` in install.sh.
 declare -A needs=(
-  [gate]='browser go network prometheus redis s3 shells'
+  [gate]='shells'
   [checks]='shells'
   [server]='prometheus s3'
   [cli]='browser shells'
@@ -63,18 +59,14 @@ oldest_node_files=(
   test/project/client-entry.test.ts
 )
 
-# They are named, so that a new mutant does not change what the gate runs.
-gate_mutants=vote-not-saved,unadmitted-acknowledges,backup-without-digests,end-unsaved,cursor-ignored
-gate_mutants+=,undrained-removed,state-trimmed,second-copy-unknown,sum-unverified,job-version-ignored
-
-# The coverage runs the tests of the core, so the other steps omit them.
-run_checks() {
+# The gate skips no file, and simulations never run beside real processes.
+run_gate() {
+  local files
+  mapfile -t files < <(grep '^test/' .ci/gate.txt)
   step npm run --silent lint
-  step npm run --silent coverage
-  suite npm test -- --omit=test/server/raft
-  step install_node "$oldest_node_version" &&
-    suite on_node "$oldest_node_version" npm run test:slow -- --quick "${oldest_node_files[@]}"
-  step npm run --silent mutants -- --sample 10 --only "$gate_mutants"
+  suite npm test
+  suite npm run test:slow -- --quick test/simulation
+  suite npm run test:slow -- --quick --retry="$retried" "${files[@]}"
 }
 
 # run_part NAME
@@ -83,15 +75,18 @@ run_part() {
   read -ra words <<<"${needs[$1]:-}"
   need "${words[@]}"
   case $1 in
-    gate)
-      run_checks
-      suite npm run test:slow -- --quick --omit=test/simulation/raft
+    gate) run_gate ;;
+    checks)
+      step npm run --silent lint
+      step npm run --silent coverage
+      # The coverage has run the tests of the core.
+      suite npm test -- --omit=test/server/raft
       ;;
-    checks) run_checks ;;
     node-versions)
       for version in "$oldest_node_version" "$newest_node_version"; do
         step install_node "$version" && suite on_node "$version" npm test
       done
+      suite on_node "$oldest_node_version" npm run test:slow -- --quick --retry="$retried" "${oldest_node_files[@]}"
       ;;
     mutants)
       if [ "$size" = full ]; then count=60; fi
@@ -99,6 +94,7 @@ run_part() {
       ;;
     *)
       read -rd '' -a words <<<"${folders[$1]}"
+      words=(--resume="$records" --retry="$retried" "${words[@]}")
       if [ "$size" = full ]; then
         suite env LOGLOG_SEED="$seed" npm run test:slow -- --record "${words[@]}"
       else

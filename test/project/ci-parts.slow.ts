@@ -1,6 +1,6 @@
 /** How `.ci/run` counts results and resumes, in a repository whose parts only print totals. */
 import { spawnSync } from 'node:child_process';
-import { rmSync, writeFileSync } from 'node:fs';
+import { appendFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Test } from 'tap';
 import t from 'tap';
@@ -8,7 +8,7 @@ import { readText } from './repository.js';
 
 const parts = `
   node_version=0 parts=(first second)
-  declare -A folders=([first]=test/first [second]=test/second)
+  declare -A folders=()
   report() { [ ! -f "$1.fault" ] || source "./$1.fault"; echo '# { total: 1, pass: 1 }'; }
   run_part() { echo "ran $1"; suite report "$1"; }`;
 
@@ -16,20 +16,21 @@ function repository(t: Test) {
   const cwd = t.testdir({
     '.gitignore': `${readText('.gitignore')}*.fault\n`,
     'package.json': '{ "version": "1.0.0" }',
-    test: { 'failed-seeds.txt': '', first: {}, second: {} },
+    test: { 'retried-files.txt': readText('test/retried-files.txt') },
     '.ci': {
       run: readText('.ci/run'),
-      'inputs.sh': readText('.ci/inputs.sh'),
       'parts.sh': parts,
       'install.sh': 'install_node() { :; }; npm() { :; }',
     },
   });
   spawnSync('git', ['init'], { cwd });
+  const output = (...args: string[]) =>
+    spawnSync('bash', ['.ci/run', ...args], { cwd, encoding: 'utf8' });
   const run = (...args: string[]) => {
-    const { status, stdout } = spawnSync('bash', ['.ci/run', ...args], { cwd, encoding: 'utf8' });
+    const { status, stdout } = output(...args);
     return [status, ...(stdout.match(/(?<=^ran ).*/gm) ?? [])];
   };
-  return { cwd, run, fault: join(cwd, 'second.fault') };
+  return { cwd, run, output, fault: join(cwd, 'second.fault') };
 }
 
 t.test('--all resumes, but only after a pass at full size', async (t) => {
@@ -44,20 +45,31 @@ t.test('--all resumes, but only after a pass at full size', async (t) => {
   t.same(run('--all'), [0]);
 });
 
-t.test('--all repeats only the parts that use a changed file', async (t) => {
+t.test('--all repeats a part without folders after a change', async (t) => {
   const { cwd, run } = repository(t);
   run('--all');
-  for (const [path, ...repeated] of [
-    ['CHANGELOG.md'],
-    ['test/first/a.slow.ts', 'first'],
-    ['test/failed-seeds.txt', 'second'],
-    ['test/first/helper.ts', 'first', 'second'],
-    ['README.md', 'first', 'second'],
-    ['index.ts', 'first', 'second'],
-  ] as const) {
-    writeFileSync(join(cwd, path), 'second/a.slow 1 full');
-    t.same(run('--all'), [0, ...repeated], path);
-  }
+  writeFileSync(join(cwd, 'test/failed-seeds.txt'), 'a.slow 1 full');
+  t.same(run('--all'), [0]);
+  writeFileSync(join(cwd, 'index.ts'), '');
+  t.same(run('--all'), [0, 'first', 'second']);
+});
+
+t.test('the summary lists the time of each file, and a retried file stops a release', async (t) => {
+  const { cwd, run, output, fault } = repository(t);
+  writeFileSync(
+    fault,
+    `printf '%s\\n' '   12.5 s  b' '    3.0 s  a' >>"$TEST_REPORT"
+     echo '# { total: 1, pass: 0, fail: 1 }'
+     echo '# Passed on retry: b  # late'`,
+  );
+  const { status, stdout } = output('second');
+  t.equal(status, 0);
+  t.match(stdout, /^# Files\n# +3\.0 s {2}a\n# +12\.5 s {2}b\n/m);
+  t.match(stdout, /^# Passed only on retry.*\nb {2}# late\n\n1 passed, 0 failed\n$/m);
+  t.same(run('--all'), [0, 'first', 'second']);
+  appendFileSync(join(cwd, 'test/retried-files.txt'), 'b  # late\n');
+  t.same(run(), [0, 'gate']);
+  t.same(run('--all'), [1]);
 });
 
 t.test('the seed changes only with the version', async (t) => {
@@ -75,7 +87,7 @@ t.test(
   async (t) => {
     const { run, fault } = repository(t);
     t.same(run(), [0, 'gate']);
-    for (const code of ['exit 0', `echo 'ok 1 - a # SKIP nft is not installed'`]) {
+    for (const code of ['exit 0', `echo '1.0 s  a, lacks a tool' >>"$TEST_REPORT"`]) {
       writeFileSync(fault, code);
       t.same(run('second'), [1, 'second'], code);
     }

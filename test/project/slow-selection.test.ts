@@ -4,31 +4,37 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import t from 'tap';
-import { importsIn } from './imports.js';
+import { gateFiles } from './gate.js';
 import { filesBelow, readText, repositoryRoot } from './repository.js';
 
 const script = (name: string) => import(pathToFileURL(join(repositoryRoot, 'scripts', name)).href);
 const { readFailedSeeds, recordFailedSeed } = await script('failed-seeds.mjs');
 const { quickProcesses, replayOf } = await script('slow-phases.mjs');
 
-t.test(
-  'the gate runs every slow file outside test/third-party, and every failed seed',
-  async (t) => {
-    const own = filesBelow('test', '.slow.ts')
-      .map((file) => file.slice('test/'.length, -'.ts'.length))
-      .filter((name) => !name.startsWith('third-party/'));
-    for (const failed of readFailedSeeds(join(repositoryRoot, 'test', 'failed-seeds.txt'))) {
-      const { file, seed, size, count = '' } = failed;
-      const { name, env } = replayOf(failed);
-      t.match(readText(file), '/support/seeds.js', `${file} uses a seed`);
-      t.same(env, { TEST_SEED: seed, TEST_SIZE: size, TEST_SEEDS: count });
-      own.push(name);
-    }
-    const args = ['scripts/test-slow.mjs', '--quick', '--list'];
-    const listed = execFileSync(process.execPath, args, { cwd: repositoryRoot, encoding: 'utf8' });
-    t.same(listed.trim().split('\n').toSorted(), own.toSorted());
-  },
-);
+t.test('the gate has twelve files on real processes', async (t) => {
+  const realTime = filesBelow('test', '.slow.ts').filter((file) => !file.includes('/simulation/'));
+  t.equal(new Set(gateFiles).size, 12, 'a file enters only when another leaves');
+  t.same(
+    gateFiles.filter((file) => !realTime.includes(file)),
+    [],
+  );
+});
+
+t.test('a run has every slow file outside test/third-party, and every failed seed', async (t) => {
+  const own = filesBelow('test', '.slow.ts')
+    .map((file) => file.slice('test/'.length, -'.ts'.length))
+    .filter((name) => !name.startsWith('third-party/'));
+  for (const failed of readFailedSeeds(join(repositoryRoot, 'test', 'failed-seeds.txt'))) {
+    const { file, seed, size, count = '' } = failed;
+    const { name, env } = replayOf(failed);
+    t.match(readText(file), '/support/seeds.js', `${file} uses a seed`);
+    t.same(env, { TEST_SEED: seed, TEST_SIZE: size, TEST_SEEDS: count });
+    own.push(name);
+  }
+  const args = ['scripts/test-slow.mjs', '--quick', '--list'];
+  const listed = execFileSync(process.execPath, args, { cwd: repositoryRoot, encoding: 'utf8' });
+  t.same(listed.trim().split('\n').toSorted(), own.toSorted());
+});
 
 t.test('at quick size, only the simulations of one folder share a process', async (t) => {
   const compiled = (name: string): string => `dist/test/${name}.slow.js`;
@@ -53,19 +59,6 @@ t.test('every test is in one part of .ci/run', async (t) => {
   const tests = ['.slow.ts', '.test.ts'].flatMap((ending) => filesBelow('test', ending));
   t.same(
     tests.filter((file) => folders.filter((each) => file.startsWith(`${each}/`)).length !== 1),
-    [],
-  );
-});
-
-t.test('the simulations read no page of the manual, as .ci/inputs.sh assumes', async (t) => {
-  const reached = new Set(filesBelow('test/simulation', '.ts'));
-  for (const path of reached) {
-    for (const { target } of importsIn(path, readText(path)))
-      if (target.startsWith('test/')) reached.add(target);
-  }
-  t.ok([...reached].some((path) => path.startsWith('test/support/')));
-  t.same(
-    [...reached].filter((path) => /^[^*/\n]*'[\w./-]*(\.md\b|\bdocs\b)/m.test(readText(path))),
     [],
   );
 });
