@@ -1,6 +1,7 @@
 /** The checks that every mutant has to pass by. They are the project's own and know of none. */
 import { readdirSync } from 'node:fs';
 import { basename } from 'node:path';
+import { gateFiles } from '../project/gate.js';
 import type { Ended } from './child.js';
 import { runMutant } from './child.js';
 import type { Finding } from './finding.js';
@@ -42,6 +43,19 @@ const records = new Map<string, TestRecord>();
 
 /** The cheapest evidence comes last, so that the table tells what the others are worth. */
 export const checks: readonly Check[] = [simulation, searchOfStates, plainTests];
+
+/** Only tests of the mutant's area run, so the whole gate may catch more. */
+export const gateChecks: readonly Check[] = [
+  (mutation, area) => {
+    const tests = [...area.tests, 'simulation/cluster'].flatMap(testFilesIn).filter(isInGate);
+    return plainTests(mutation, { ...area, tests });
+  },
+];
+
+function isInGate(file: string): boolean {
+  const source = `test/${file.replace(/\.js$/, '.ts')}`;
+  return /^test\/simulation\/|\.test\.ts$/.test(source) || gateFiles.includes(source);
+}
 
 async function simulation({ name }: Mutation, _area: Area, seconds: number) {
   const ended = await countedCheck(name, 'simulate.js', seconds);

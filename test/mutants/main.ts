@@ -2,7 +2,7 @@
 import { appendFileSync, existsSync, readFileSync, rmSync } from 'node:fs';
 import { Command, InvalidArgumentError, Option } from 'commander';
 import { countRange, number, secondsRange, seedRange } from '../support/command-line.js';
-import { checks } from './checks.js';
+import { checks, gateChecks } from './checks.js';
 import type { Area } from './mutants.js';
 import { areas, mutations } from './mutants.js';
 import type { Mutation } from './mutation.js';
@@ -18,6 +18,7 @@ interface Flags {
   readonly sample?: number;
   readonly round: number;
   readonly record?: string;
+  readonly gate?: true;
   readonly json?: true;
 }
 
@@ -53,6 +54,7 @@ const flags = new Command('mutants')
     '--record <file>',
     'skip the mutants in this file, and add the sample if it passes; it is reset when all have',
   )
+  .option('--gate', 'use only the tests that the gate of .ci/run has')
   .option('--json', 'nothing but the last line on standard output')
   .parse()
   .opts<Flags>();
@@ -94,7 +96,8 @@ async function tryAll(
 
 /** One check after the other, up to the first that finds something. */
 async function tryOne(mutation: Mutation, area: Area, seconds: number): Promise<Outcome> {
-  for (const check of flags.sample === undefined ? checks : checks.toReversed()) {
+  const all = flags.sample === undefined ? checks : checks.toReversed();
+  for (const check of flags.gate ? gateChecks : all) {
     const caught = await check(mutation, area, seconds);
     if (caught !== undefined) return { mutation, caught };
   }
