@@ -20,7 +20,7 @@ const page = /^(docs\/|README\.md$)/;
 const usesPages = /^test\/(console|manual)\//;
 
 /** The path of a page in code. */
-const namesPage = /^[^*/\n]*['`][\w./${}-]*(\.md\b|\bdocs\b)/m;
+const namesPage = /^(?!\s*[*/]).*['`][\w./${}-]*(\.md\b|\bdocs\b)/m;
 
 const modulePath = /['"`/ ]([\w./-]+)\.js\b/g;
 
