@@ -73,7 +73,7 @@ async function make(t: Test, site: HostSite, mistake: Mistake, exempt: Set<strin
     const isAlone = mistake.variables === 'missing' && serves;
     if (isAlone) for (const order of host.instance.output.split(/\s/)) exempt.add(order);
     serves = await observe(site.variables);
-    if (isAlone) t.notOk(serves, 'a host that has served alone refuses its variables');
+    if (isAlone) t.equal(serves, false, 'a host that has served alone refuses its variables');
     if (mistake.directory === 'intact') await host.progress();
     if (mistake.directory === 'empty' && !isAlone) await host.progress();
   }

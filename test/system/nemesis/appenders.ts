@@ -84,5 +84,5 @@ async function settle(
 ): Promise<void> {
   const error = await recorder.settle(attempt, answer);
   if (error === undefined || expected.has(error.code) || rejections.includes(error.code)) return;
-  story.problem(`an append of ${attempt.session}: ${error.code} ${error.message}`);
+  story.failedCall(`an append of ${attempt.session}`, error);
 }

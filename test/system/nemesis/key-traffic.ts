@@ -87,9 +87,10 @@ export class KeyTraffic {
         this.#observe(value);
         await keys.set('filler', Buffer.alloc(fillerBytes));
       } catch (error) {
-        const { code, message } = asLogLogError(error);
+        const failure = asLogLogError(error);
+        const { code } = failure;
         if (this.#isWriting && code !== 'UNAVAILABLE' && code !== 'RESOURCE_EXHAUSTED')
-          this.#story.problem(`keys: ${code} ${message}`);
+          this.#story.failedCall('keys', failure);
       }
     }
   }

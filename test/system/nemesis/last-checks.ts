@@ -35,14 +35,16 @@ export async function readFinalLog(
       }
     } catch (error) {
       if (!(error instanceof LogLogError)) throw error;
-      story.problem(`the log of ${node} cannot be read: ${error.code} ${error.message}`);
+      story.failedCall(`the log of ${node} cannot be read`, error);
       continue;
     }
     final ??= batches;
     digests.add(digest.digest('hex'));
   }
   if (digests.size > 1) story.problem('the logs of the nodes differ');
-  return final ?? [];
+  // With an empty log, the checker would report every entry as lost.
+  if (final === undefined) throw new Error('no node has returned its log');
+  return final;
 }
 
 type Page = Awaited<ReturnType<Client['readPage']>>;

@@ -189,7 +189,7 @@ export class NemesisCluster {
     waiting.abort();
     if (result !== undefined && result !== 'late') return result;
     if (result === 'late') {
-      this.#story.problem(`${id} does not serve within ${startTimeoutMs} ms of its start`);
+      this.#story.missedDeadline(`${id} does not serve within ${startTimeoutMs} ms of its start`);
     }
     void this.#watch(id, process);
     return undefined;
@@ -278,7 +278,7 @@ export class NemesisCluster {
     const end = performance.now() + startTimeoutMs;
     while ((await this.statuses()).size < this.ids.length) {
       if (performance.now() > end) {
-        this.#story.problem(`not every node serves after ${startTimeoutMs} ms of calm`);
+        this.#story.missedDeadline(`not every node serves after ${startTimeoutMs} ms of calm`);
         return false;
       }
       await sleep(statusPollMs);

@@ -59,8 +59,8 @@ t.test('a node that ends by itself is a problem, and is started again', async (t
     const now = await processId();
     return now !== undefined && now !== before;
   });
-  t.equal(story.problems.length, 1);
-  t.match(story.problems[0], /n1 ended by itself while running: SIGKILL/);
+  t.equal(story.verdicts.length, 1);
+  t.match(story.verdicts[0], /n1 ended by itself while running: SIGKILL/);
 });
 
 for (const signal of sized<NodeJS.Signals[]>(['SIGKILL'], ['SIGTERM', 'SIGKILL'])) {

@@ -45,7 +45,7 @@ export async function tail(worker: Worker, node: string, sightings: Sightings): 
       }
     } catch (error) {
       if (!(error instanceof LogLogError)) throw error;
-      if (!ending.aborted) story.problem(`tail of ${node}: ${error.code} ${error.message}`);
+      if (!ending.aborted) story.failedCall(`tail of ${node}`, error);
       found = [];
       await pause(worker, tailMsMax);
     }

@@ -1,4 +1,5 @@
 /** A run: real nodes, real clients, faults between them, and a judgement in the end. */
+import assert from 'node:assert/strict';
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { checkHistory } from '../../simulation/checker/checker.js';
@@ -59,6 +60,8 @@ export interface NemesisResult {
   readonly seed: number;
   /** Everything that should not have been; empty if ok. */
   readonly problems: readonly string[];
+  /** The problems that a slow host cannot explain. */
+  readonly verdicts: readonly string[];
 }
 
 const progressMs = 10_000;
@@ -82,6 +85,10 @@ export async function runNemesis(options: NemesisOptions): Promise<NemesisResult
     const result = await runOn(cluster, story, options);
     if (options.keeps && mounts) await volumes.copyTo(join(directory, 'nodes'));
     return result;
+  } catch (error) {
+    // A later timeout must not hide a verdict.
+    assert.ok(story.verdicts.length === 0, [...story.verdicts, String(error)].join('\n'));
+    throw error;
   } finally {
     await cluster.close();
     process.off('exit', abandon);
@@ -141,6 +148,7 @@ async function runOn(
       nodes,
       seed,
       problems: story.problems,
+      verdicts: story.verdicts,
     };
   } finally {
     clearTimeout(timer);
@@ -165,7 +173,7 @@ async function judge(
 ): Promise<{ readonly operations: number; readonly violations: readonly Violation[] }> {
   const isWhole = cluster.ids.every((id) => cluster.isRunning(id));
   const unsettled = await cluster.settled(isWhole ? settledMs : 0);
-  if (unsettled !== undefined) story.problem(`the nodes do not come to agree: ${unsettled}`);
+  if (unsettled !== undefined) story.missedDeadline(`the nodes do not come to agree: ${unsettled}`);
   onProgress('reading the log of every node');
   const final = await readFinalLog(cluster, recorder.contents, story);
   const history: History = { operations: recorder.finish(), final };
@@ -173,7 +181,8 @@ async function judge(
   onProgress(`checking ${history.operations.length} operations`);
   const violations = checkHistory(history, wakeUpSlackMs);
   for (const { kind, message } of violations.slice(0, violationsToldMax)) {
-    story.problem(`${kind}: ${message}`);
+    if (kind === 'late wake-up') story.missedDeadline(`${kind}: ${message}`);
+    else story.problem(`${kind}: ${message}`);
   }
   await cluster.stop();
   onProgress('verifying every directory');

@@ -30,7 +30,7 @@ export async function answered<Answer>(
   } catch (error) {
     if (!(error instanceof LogLogError)) throw error;
     const isExpected = expected.has(error.code) || (ending.aborted && error.code === 'CLOSED');
-    if (!isExpected) story.problem(`${what}: ${error.code} ${error.message}`);
+    if (!isExpected) story.failedCall(what, error);
     return undefined;
   }
 }

@@ -1,7 +1,8 @@
 /** Three members and an application host in network namespaces, with host names and one shared certificate. */
+import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
-import { writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { Host, Network } from '../../../bench/links/network.js';
@@ -38,7 +39,10 @@ export class HostProgram extends Subprocess {
     this.child.send([name, ...args], () => undefined);
     const reply = await Promise.race([once(this.child, 'message'), this.ended]);
     if (Array.isArray(reply)) return reply[0].value as Awaited<ReturnType<Commands[Name]>>;
-    throw new Error([`${name} ended with ${reply}`, ...lastLinesOf(this.#file)].join('\n'));
+    const message = [`${name} ended with ${reply}`, ...lastLinesOf(this.#file)].join('\n');
+    // The program asserts that no entry or increment is lost, doubled or reordered.
+    assert.ok(!readFileSync(this.#file, 'utf8').includes('ERR_ASSERTION'), message);
+    throw new Error(message);
   }
 
   sendSignal(name: NodeJS.Signals): void {

@@ -47,7 +47,7 @@ async function expectScrubbed(
   const end = performance.now() + repairedMs;
   while ((await timesLogged(cluster, id, repairedMessage)) === before) {
     if (performance.now() > end) {
-      return story.problem(`${id} has not repaired its log within ${repairedMs} ms`);
+      return story.missedDeadline(`${id} has not repaired its log within ${repairedMs} ms`);
     }
     await sleep(repairedPollMs);
   }

@@ -29,6 +29,6 @@ export const fillDisk: Fault = async (context) => {
   }
   await volumes.freeSpace(id);
   if ((await cluster.caughtUp(id, caughtUpMs)) === undefined) {
-    story.problem(`${id} does not go on within ${caughtUpMs} ms although its disk has room`);
+    story.missedDeadline(`${id} does not go on within ${caughtUpMs} ms although its disk has room`);
   }
 };

@@ -37,7 +37,7 @@ export async function whileDown(
   const status = await cluster.caughtUp(id, caughtUpMs);
   if (status === undefined) {
     cluster.claim(id);
-    story.problem(`${id} has not caught up within ${caughtUpMs} ms`);
+    story.missedDeadline(`${id} has not caught up within ${caughtUpMs} ms`);
     return undefined;
   }
   for (const log of cluster.logs.values()) await log.replicated();
