@@ -1,5 +1,4 @@
 /** After a signal, every call works until the application ends, and LogLog does not keep it from ending. */
-import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
@@ -17,37 +16,64 @@ import { textOf } from '../streams/simulated-streams.js';
 
 t.jobs = 6;
 
+const urlOf = (path: string): string => new URL(`../../${path}`, import.meta.url).href;
+
+/**
+ * `signalled` resolves after a signal, without adding a handler. `released` resolves when LogLog has taken its steps after
+ * a handled signal, and no longer keeps the process alive. The full size then pauses, to expose a timer that closes LogLog.
+ */
+const conditions = `
+  import { isExiting } from '${urlOf('common/keep-alive.js')}';
+  import { isTerminating } from '${urlOf('common/termination.js')}';
+  const until = async (condition) => {
+    while (!condition()) await sleep(10);
+  };
+  const pause = () => sleep(${sized(0, 3000)});
+  const signalled = () => until(isTerminating).then(pause);
+  const released = () => until(isExiting).then(pause);`;
+
 class Application {
   output = '';
   readonly child;
-  readonly exited: Promise<unknown[]>;
+  readonly #closed: Promise<unknown[]>;
+  #isClosed = false;
 
-  /** `body` has `loglog`, its fields and `sleep`, and must not end before the application is ready. */
+  /** `body` has `loglog`, its fields, `sleep` and the `conditions`, and must not end before the application is ready. */
   constructor(t: Test, options: OpenOptions, body: string) {
     const source = `
       import { createServer } from 'node:http';
       import { setTimeout as sleep } from 'node:timers/promises';
-      import { Machine, open } from '${new URL('../../index.js', import.meta.url).href}';
+      import { Machine, open } from '${urlOf('index.js')}';
+      ${conditions}
       const loglog = await open(${JSON.stringify(options)});
       const { streams, keys, locks, client } = loglog;
-      await streams.create('s', { contentType: 'text/plain' });
+      // On a slow host, the machines can take longer to start than a call waits.
+      const isLate = (error) => /DEADLINE|UNAVAILABLE/.test(error.code) || Promise.reject(error);
+      while (await streams.create('s', { contentType: 'text/plain' }).then(() => false, isLate));
       ${body}
       console.log('ready');`;
     this.child = owned(t, spawn(process.execPath, ['--input-type=module', '--eval', source]));
     for (const stream of [this.child.stdout, this.child.stderr])
       stream.on('data', (data: Buffer) => (this.output += data.toString()));
-    this.exited = once(this.child, 'close');
+    this.#closed = once(this.child, 'close').finally(() => (this.#isClosed = true));
+  }
+
+  /** Resolves with the exit status and signal. A missed deadline is thrown, because a slow host can cause it. */
+  async exited(): Promise<unknown[]> {
+    const exit = await this.#closed;
+    if (this.output.includes('DEADLINE')) throw new Error(`a call timed out: ${this.output}`);
+    return exit;
   }
 
   async printed(text: string): Promise<void> {
-    await until(`"${text}"`, () => this.output.includes(text) || this.child.exitCode !== null);
-    assert.ok(this.output.includes(text), this.output);
+    await until(`"${text}"`, () => this.output.includes(text) || this.#isClosed, 300_000);
+    if (!this.output.includes(text)) throw new Error(`exited before "${text}": ${this.output}`);
   }
 
   async terminate(): Promise<unknown[]> {
     await this.printed('ready');
     this.child.kill('SIGTERM');
-    return this.exited;
+    return this.exited();
   }
 }
 
@@ -99,7 +125,7 @@ async function start(t: Test, mode: string, body: string) {
   };
 }
 
-/** Only its calls keep the process alive after the pause. Nothing closes the instance. */
+/** Only its calls keep the process alive after the release. Nothing closes the instance. */
 const slowHook = `
   const log = await client.logs.create('own').then(() => client.log('own'));
   const machine = await Machine.open(client, { name: 'own', apply: ({ command }) => String(command) });
@@ -108,14 +134,14 @@ const slowHook = `
     for await (const { data } of streams.read('s', { follow: true })) heard.push(String(data));
   })().catch(({ code }) => console.log('follower', code));
   process.once('SIGTERM', async () => {
-    await sleep(2500);
+    await released();
     await keys.set('k', 1);
     await locks.request('l', () => keys.increment('k'));
     await streams.append('s', 'saved');
     for await (const { data } of streams.read('s')) console.log('read', String(data));
     console.log('applied', await machine.submit('command'));
     await log.append('entry');
-    while (heard.length === 0) await sleep(10);
+    await until(() => heard.length > 0);
     console.log('heard', heard.join(''), (await keys.get('k')).value);
     void keys.set('unawaited', true);
   });`;
@@ -223,29 +249,34 @@ t.test('long polls end with the live readers', async (t) => {
   );
 });
 
-/** A worker without a server or timer. SIGUSR2 starts its loop. */
-const workerOf = (call: string): string => `${aliveUntilSignal}
+/**
+ * A worker without a server or timer. SIGUSR2 starts its loop. It prints "still waiting" if its call alone has kept it
+ * alive for `waitMs` after the signal.
+ */
+const workerOf = (call: string, waitMs: number): string => `${aliveUntilSignal}
   let stopping = false;
-  process.once('SIGTERM', () => console.log('stopping', (stopping = true)));
+  process.once('SIGTERM', () => {
+    stopping = true;
+    setTimeout(() => console.log('still waiting'), ${waitMs}).unref();
+  });
   process.once('SIGUSR2', async () => {
     while (!stopping) await Promise.all([${call}, console.log('called')]);
     await keys.set('position', 1);
   });`;
 
-async function signalDuringCall(application: Application, delayMs: number): Promise<void> {
+async function signalDuringCall(application: Application): Promise<void> {
   application.child.kill('SIGUSR2');
   await application.printed('called');
   application.child.kill('SIGTERM');
-  await application.printed('stopping');
-  await sleep(delayMs);
+  await application.printed('still waiting');
 }
 
 t.test('a request for a lock from before the signal is granted after 10 s', async (t) => {
-  const body = workerOf("locks.request('l', { leaseMs: 3_600_000 }, () => {})");
+  const body = workerOf("locks.request('l', { leaseMs: 3_600_000 }, () => {})", 10_000);
   const { application, stored } = await start(t, 'attached', body);
   const { locks, keys } = await stored();
-  await locks.request('l', () => signalDuringCall(application, 10_000));
-  t.same(await application.exited, [0, null], application.output);
+  await locks.request('l', () => signalDuringCall(application));
+  t.same(await application.exited(), [0, null], application.output);
   t.equal((await keys.get('position'))?.value, 1);
 });
 
@@ -259,15 +290,16 @@ for (const call of [
     const directory = await temporaryDirectory(t, async () => server?.close());
     const listen = `127.0.0.1:${(await freePorts(1)).join()}`;
     server = await open({ directory, listen, handleSignals: false });
-    const application = new Application(t, { cluster: listen }, workerOf(call));
+    const application = new Application(t, { cluster: listen }, workerOf(call, 1000));
     await application.printed('ready');
     await server.close();
-    await signalDuringCall(application, 1000);
+    await signalDuringCall(application);
     server = await open({ directory, listen, handleSignals: false });
-    t.same(await application.exited, [0, null], application.output);
+    t.same(await application.exited(), [0, null], application.output);
     t.equal((await server.keys.get('position'))?.value, 1);
   });
 
+// The delays choose where in the owner's shutdown the second signal arrives. Every order must succeed.
 for (const gapMs of sized([150], [50, 150, 300]))
   t.test(`two processes of a directory exit on signals ${gapMs} ms apart`, async (t) => {
     const body = "process.once('SIGTERM', () => sleep(500).then(loglog.close));";
@@ -325,8 +357,13 @@ for (const mode of Object.keys(modes)) {
     await application.printed('counted 20');
     t.same(await application.terminate(), [null, 'SIGTERM']);
     t.notMatch(application.output, /failed/);
-    const last = Number(/(\d+)\n$/.exec(application.output)?.[1]);
-    t.ok(Number((await (await stored()).keys.get('k'))?.value) >= last);
+    const counts = Array.from(application.output.matchAll(/counted (\d+)/g), ([, n]) => Number(n));
+    const counter = (await (await stored()).keys.get<number>('k'))?.value ?? 0;
+    t.same(
+      counts.filter((count) => count > counter),
+      [],
+      'no acknowledged increment is lost',
+    );
   });
 }
 
@@ -335,7 +372,7 @@ t.test('a request that outlasts the signal keeps its write', async (t) => {
   const body = `
     const server = createServer(async (request, response) => {
       console.log('requested');
-      await sleep(3000);
+      await released();
       await keys.set('session', 'changed');
       response.setHeader('connection', 'close').end('ok');
     }).listen(${port}, '127.0.0.1');
@@ -357,7 +394,9 @@ t.test('a follower that nothing catches does not end a job', async (t) => {
     await new Promise((started) =>
       locks.request('job', async () => {
         started();
-        await sleep(3000);
+        await signalled();
+        // A round trip gives LogLog the time to end the follower by mistake.
+        await keys.get('k');
         await streams.append('s', 'finished');
       }),
     );`;
@@ -368,6 +407,7 @@ t.test('a follower that nothing catches does not end a job', async (t) => {
 
 t.test('the last words of a follower and of a beforeExit listener are stored', async (t) => {
   const body = `
+    // The pause outlasts the 100 ms that LogLog waits between its steps.
     const save = (key) => sleep(200).then(() => keys.set(key, true));
     process.once('SIGTERM', () => process.once('beforeExit', () => save('listener')));
     (async () => {
@@ -387,9 +427,9 @@ t.test('a watch continues during a shutdown hook, and then ends without an error
       await keys.set('saved', latest);
     })();
     process.once('SIGTERM', async () => {
-      await sleep(2500);
+      await released();
       await keys.set('flag', 'stopping');
-      while (latest === undefined) await sleep(10);
+      await until(() => latest !== undefined);
     });`;
   const { application, stored } = await start(t, 'alone', body);
   t.same(await application.terminate(), [0, null]);

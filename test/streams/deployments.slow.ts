@@ -26,7 +26,11 @@ skipFileAtQuickSize(t);
 
 const deployments = 20;
 const [killedIn, outageAfter] = [4, 10];
+const waitMsMax = 300_000;
 const lanes = 16;
+/** Enough for the run to include a slow job, which is every 300th. */
+const jobsPerDeployment = 40;
+const leaseMsOf = (generation: number): number => 6000 + 1000 * (generation % 3);
 const springMs = Date.parse('2027-03-28T01:00Z');
 const autumnMs = Date.parse('2027-10-31T01:00Z');
 const nightly = '0 2,14 25-31 3,10 *';
@@ -43,7 +47,7 @@ function settingsOf(generation: number, slot: number): AppSettings {
     name: `${generation}.${slot}`,
     concurrency: 2 + (generation % 5),
     attempts: 4 + (generation % 2),
-    leaseMs: 6000 + 1000 * (generation % 3),
+    leaseMs: leaseMsOf(generation),
     schedules: [
       ['nightly', nightly, { timeZone, missed }],
       [pulseOf(generation), pulse, { missed }],
@@ -124,9 +128,8 @@ function shiftedClock(directory: string): { set(timeMs: number): void; nowMs(): 
   };
 }
 
-/** Resolves with the acknowledged jobs. */
-async function enqueue(streams: Streams, signal: AbortSignal): Promise<Job[]> {
-  const jobs: Job[] = [];
+/** Adds each acknowledged job to `jobs`. */
+async function enqueue(streams: Streams, jobs: Job[], signal: AbortSignal): Promise<void> {
   for (let id = 1; !signal.aborted; id += 1) {
     const kind =
       id % 300 === 0 ? 'slow' : id % 41 === 0 ? 'poison' : id % 7 === 0 ? 'flaky' : 'plain';
@@ -137,7 +140,6 @@ async function enqueue(streams: Streams, signal: AbortSignal): Promise<Job[]> {
     );
     await sleep(20);
   }
-  return jobs;
 }
 
 async function checkJobs(
@@ -260,6 +262,16 @@ async function deploy(world: World, apps: App[], generation: number): Promise<vo
   await Promise.all([0, 1, 2].map(replace));
 }
 
+/** Waits until the newest instances have each begun a reply, and the load has advanced. */
+function inService(apps: readonly App[], jobs: readonly Job[]): Promise<void> {
+  const wanted = jobs.length + jobsPerDeployment;
+  return until(
+    'jobs and replies',
+    () => jobs.length >= wanted && apps.slice(-3).every(({ replies }) => replies.length > 0),
+    waitMsMax,
+  );
+}
+
 /** An expression that returns within a minute catches up, so it owes the ticks between its first and last deployment. */
 function pulseTicks(name: string, readyMs: readonly number[]): number[] {
   return [2, 3].flatMap((seconds) => {
@@ -284,10 +296,13 @@ t.test('every job, tick, reply and failure is accounted for', async (t) => {
   await using client = await connect(cluster.addresses);
   await using streams = await Streams.open(client, { replica: false });
   const drained = (...names: string[]): Promise<void> =>
-    until(`the backlog of ${names.join()}`, async () =>
-      (await streams.groups.list()).every(
-        (group) => !names.includes(group.name) || group.pendingBytes === 0,
-      ),
+    until(
+      `the backlog of ${names.join()}`,
+      async () =>
+        (await streams.groups.list()).every(
+          (group) => !names.includes(group.name) || group.pendingBytes === 0,
+        ),
+      waitMsMax,
     );
   for (let lane = 0; lane < lanes; lane += 1) await streams.create(`jobs/${lane}`, json);
   // However long the instances take to start, the schedule is older than its first tick.
@@ -295,12 +310,13 @@ t.test('every job, tick, reply and failure is accounted for', async (t) => {
   clock.set(springMs - 15_000);
   const stopLoad = new AbortController();
   t.teardown(() => stopLoad.abort());
-  const load = enqueue(streams, stopLoad.signal);
+  const jobs: Job[] = [];
+  const load = enqueue(streams, jobs, stopLoad.signal);
   const readyMs: number[] = [];
   for (let generation = 0; generation <= deployments; generation += 1) {
     await deploy({ directory, addresses: cluster.addresses, streams }, apps, generation);
     readyMs.push(clock.nowMs());
-    await sleep(1000);
+    await inService(apps, jobs);
     if (generation !== outageAfter) continue;
     await Promise.all(apps.slice(0, -3).map(({ ended }) => ended));
     await until('daylight saving time', () => clock.nowMs() > springMs + 1000);
@@ -308,16 +324,20 @@ t.test('every job, tick, reply and failure is accounted for', async (t) => {
     const leader = await cluster.leader(client);
     const down = [leader, ...cluster.ids.filter((id) => id !== leader).slice(1)];
     await cluster.killNodes(down);
-    await sleep(10_000);
+    // Every lease must expire during the outage.
+    const expiredMs = clock.nowMs() + leaseMsOf(generation);
+    await until('the end of the leases', () => clock.nowMs() > expiredMs + 1000);
     clock.set(autumnMs - 10_000);
     await Promise.all(down.map((id) => cluster.restart(id)));
   }
   stopLoad.abort();
-  const jobs = await load;
+  await load;
   const nights = nightlyTicks(autumnMs);
   const eventsNow = (): AppEvent[] => apps.flatMap(({ events }) => events);
-  await until('the last night', () =>
-    eventsNow().some((event) => event.type === 'tick' && event.timeMs === nights.at(-1)),
+  await until(
+    'the last night',
+    () => eventsNow().some((event) => event.type === 'tick' && event.timeMs === nights.at(-1)),
+    waitMsMax,
   );
   await drained('jobs', 'nightly', 'autumn');
   for (const { child } of apps.slice(-3)) child.kill('SIGTERM');
