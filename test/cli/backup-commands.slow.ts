@@ -32,6 +32,7 @@ await chmod(root, 0o755);
 async function loglog(line: string): Promise<{ readonly stdout: string; readonly stderr: string }> {
   const child = spawn(process.execPath, [loglogProgram, ...line.split(' ')], { cwd: root });
   const { status, stdout, stderr } = await resultOf(child);
+  if (line.startsWith('verify ')) assert.equal(status, 0, `${stdout.toString()}${stderr}`);
   if (status !== 0) throw new Error(stderr);
   return { stdout: stdout.toString(), stderr };
 }
@@ -169,7 +170,8 @@ t.test('a copy in before-OFFSET takes its other logs from the enclosing backup',
   t.match((await loglog(`verify ${kept}/. --all`)).stdout, '(log orders)');
   const { stdout, stderr } = await loglog(`restore ${kept} --data from-kept --json`);
   t.match(stderr, 'restored from outer, as of its last run');
-  t.has(JSON.parse(stdout), { logs: 2, streams: 1 });
+  const { logs, streams } = JSON.parse(stdout) as Record<string, unknown>;
+  t.same({ logs, streams }, { logs: 2, streams: 1 });
   t.same(await ordersIn('from-kept'), ['jam']);
 });
 

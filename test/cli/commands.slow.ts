@@ -24,7 +24,11 @@ t.test('append makes each argument an entry, whatever it looks like', async (t) 
 t.test('append makes each line an entry and prints its offset', async (t) => {
   const offsets = await shell.append([], 'one\n\nthree');
   t.equal(offsets.length, 3);
-  t.ok(offsets.every((offset, index) => index === 0 || offset > (offsets[index - 1] ?? 0)));
+  t.same(
+    offsets,
+    [...new Set(offsets)].toSorted((a, b) => a - b),
+    'the offsets increase',
+  );
   t.same(await shell.lines('tail', '--from', String(offsets[0])), ['one', '', 'three']);
 });
 
@@ -43,16 +47,16 @@ t.test('every framing keeps every byte', async (t) => {
   const framed = Buffer.concat(entries.flatMap((entry) => frameEntry(entry, 'u32')));
   const [first] = await shell.append(['--frame', 'u32'], framed);
   const cat = await shell.output(['cat', '--frame', 'u32', '--from', String(first)]);
-  t.ok(cat.equals(framed));
+  t.equal(cat.compare(framed), 0);
 
   const bytes = random.bytes(200_000);
   const whole = await shell.append(['--frame', 'whole'], bytes);
   t.equal(whole.length, 1);
-  t.ok((await shell.bytesFrom(whole[0])).equals(bytes));
+  t.equal((await shell.bytesFrom(whole[0])).compare(bytes), 0);
 
   const split = await shell.append(['--split', '64KiB'], bytes);
   t.equal(split.length, 4);
-  t.ok((await shell.bytesFrom(split[0])).equals(bytes));
+  t.equal((await shell.bytesFrom(split[0])).compare(bytes), 0);
 });
 
 t.test('no entry spans two files', async (t) => {
@@ -142,8 +146,12 @@ t.test('tail begins with the last entries, or with those of an age or a date', a
   t.same(await shell.lines('tail', '--last', '2', '--limit', '1'), ['b']);
   t.same(await shell.lines('tail', '--since', between), ['a', 'b', 'c']);
   const all = await shell.output(['tail']);
-  t.ok(all.equals(await shell.output(['tail', '--since', '1h'])), 'the whole log is younger');
-  t.ok(all.equals(await shell.output(['tail', '-n', '1000000'])), 'and has less entries');
+  t.equal(
+    all.compare(await shell.output(['tail', '--since', '1h'])),
+    0,
+    'the whole log is younger',
+  );
+  t.equal(all.compare(await shell.output(['tail', '-n', '1000000'])), 0, 'and has less entries');
 });
 
 t.test('tail --follow prints new entries until its time is up', async (t) => {
@@ -156,8 +164,7 @@ t.test('tail --follow prints new entries until its time is up', async (t) => {
   t.equal(status, 0);
   t.equal(stdout.toString(), 'first\nsecond\n');
   const late = await shell.run(['tail', '--follow', '--timeout', '3s']);
-  t.equal(late.status, 4);
-  t.match(late.stderr, /^error: DEADLINE /);
+  t.match(late, { status: 4, stderr: /^error: DEADLINE / });
 });
 
 t.test('every node returns the same bytes of a range', async (t) => {
@@ -273,6 +280,8 @@ t.test('health says which nodes are ready', async (t) => {
 t.test('without a majority the log can be read, and other commands end in time', async (t) => {
   const [first = 0] = await shell.append([], 'still\nthere\n');
   const from = ['--from', String(first)];
+  // The other two nodes are a quorum, so n1 may not have the entries yet.
+  await shell.output(['tail', '--follow', '--node', 'n1', ...from, '--limit', '2']);
   for (const id of ['n2', 'n3']) cluster.processes.get(id)?.signal('SIGKILL');
   const lone = new Shell(cluster.addresses.slice(0, 1));
   const timeout = ['--timeout', '2s'];
@@ -283,7 +292,7 @@ t.test('without a majority the log can be read, and other commands end in time',
     lone.run(['cat', ...from]),
     shell.run(['append', ...timeout], 'lost?\n'),
   ]);
-  t.equal(end.status, 4);
+  t.ok(end.status === 4, end.stderr);
   t.same([tail.status, String(tail.stdout)], [3, 'still\nthere\n']);
   t.same(one, ['still']);
   t.same([cat.status, String(cat.stdout)], [3, 'stillthere']);
@@ -298,7 +307,10 @@ t.test('without a majority the log can be read, and other commands end in time',
     { id: 'n3', reachable: false },
   ]);
   const health = await shell.run(['health', '--node', 'n1']);
-  t.equal(health.status, 3);
-  t.equal(health.stdout.toString(), 'n1 not ready: this node has no known leader\n');
+  // On a slow host, the probe can time out instead.
+  t.match(
+    [health.status, String(health.stdout)],
+    [3, /^n1 not ready: this node has no known leader\n$/],
+  );
   t.match(await shell.run(['health']), { status: 3, stderr: /not ready: n1, n2, n3/ });
 });

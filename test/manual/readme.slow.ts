@@ -13,6 +13,19 @@ const skip =
   spawnSync(inNamespace[0], [...inNamespace.slice(1), 'ip link set lo up']).status !== 0 &&
   'network namespaces are unavailable';
 
+/** Throws after a warning, which a slow host can cause, so that only entries are left to compare. */
+function entriesOf({ output }: HostProcess): string {
+  if (/warn/i.test(output)) throw new Error(`unexpected warning: ${output}`);
+  return output;
+}
+
+/** Throws if the command fails, as it does when it misses a deadline. */
+async function resultOf(command: HostProcess): Promise<string> {
+  const status = await command.exited;
+  if (status !== 0) throw new Error(`the command has ended with ${status}: ${command.output}`);
+  return entriesOf(command);
+}
+
 t.test(
   'the command line, a client and an embedded node work without a warning',
   { skip },
@@ -44,13 +57,11 @@ t.test(
     const tea = '{"item":"tea"}\n';
     /** `unread` has the entries that others have appended since the last run. */
     const order = async (launch: string, unread = '') => {
-      const process = shell(launch);
-      t.strictSame([await process.exited, process.output], [0, unread + tea], launch);
+      t.equal(await resultOf(shell(launch)), unread + tea, launch);
     };
     const append = async (text: string) => {
       const command = shell(`${commands.split('\n', 1).join('')}\nloglog append ${text}`);
-      t.equal(await command.exited, 0);
-      t.match(command.output, /^\d+\n$/);
+      t.match(await resultOf(command), /^\d+\n$/);
     };
 
     const tail = shell(commands);
@@ -64,7 +75,7 @@ t.test(
     await order(remote, 'later\n');
     await printed(tail, /^later\n.+\n/m);
     const entries = `${first}${tea}later\n${tea}`;
-    t.equal(tail.output.replace(/^\d+\n/, ''), entries);
+    t.equal(entriesOf(tail).replace(/^\d+\n/, ''), entries);
 
     await append('newest');
     await order(embedded);
@@ -78,8 +89,7 @@ t.test(
       /^error: CONFIG_INVALID .* another cluster runs at the default address/,
     );
     const named = last(await printed(ofCluster, /add (--cluster \S+)/));
-    await named.exited;
-    t.equal(named.output, 'newest\n');
+    t.equal(await resultOf(named), 'newest\n');
     const ofApplication = last(await printed(ofCluster, /add (--data [^\s;]+)/));
     await ofApplication.exited;
     t.match(ofApplication.output, /^\{"item":"tea"\}$/m, 'the advice works');

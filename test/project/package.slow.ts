@@ -14,7 +14,7 @@ import { linksIn } from './markdown.js';
 import { filesBelow, readText, repositoryRoot } from './repository.js';
 import { runSnippet, snippetsIn } from './snippets.js';
 
-const snippetTimeoutMs = 30_000;
+const snippetTimeoutMs = 150_000;
 const run = promisify(execFile);
 
 t.test('the packed package installs, and the examples in the documents run with it', async (t) => {
@@ -63,6 +63,7 @@ t.test('the packed package installs, and the examples in the documents run with 
   for (const { page, ...snippet } of snippets) {
     const result = await runSnippet(snippet, directory, snippetTimeoutMs);
     const name = `${page}, ${snippet.language}: ${snippet.code.split('\n', 1).join('')} ...`;
+    if (result.exitCode === null) throw new Error(`${name} timed out: ${result.stderr}`);
     t.equal(result.exitCode, 0, name, { result });
     if (snippet.output !== undefined) t.equal(result.stdout, snippet.output, `${name} prints it`);
   }

@@ -41,10 +41,16 @@ export const listenerOf = (streams) =>
 
 const run = promisify(execFile);
 
+interface Result {
+  readonly fullName: string;
+  readonly status: string;
+  readonly failureMessages: readonly string[];
+}
+
 interface Results {
   readonly numPassedTests: number;
   readonly testResults: readonly {
-    readonly assertionResults: readonly { readonly fullName: string; readonly status: string }[];
+    readonly assertionResults: readonly Result[];
   }[];
 }
 
@@ -52,6 +58,14 @@ const directory = await temporaryDirectory(t);
 await writeFile(join(directory, 'suite.mjs'), suite);
 await writeFile(join(directory, 'vitest.config.mjs'), config);
 await installInto(directory, ...packages);
+
+/** The suite gives live reads 0.5 to 5 s and expiring streams 1 or 2 s, and reports a missed deadline as a wrong response. */
+function dependsOnSpeed({ fullName, failureMessages: [message = ''] }: Result): boolean {
+  return (
+    /\bSSE\b|\bTTL\b|long-poll|live mode|expir/i.test(fullName) ||
+    /^.*(timed out|interrupted)/.test(message)
+  );
+}
 
 async function checkProtocol(t: Test, url: string) {
   const file = join(directory, `${new URL(url).port}.json`);
@@ -66,10 +80,13 @@ async function checkProtocol(t: Test, url: string) {
   const { numPassedTests, testResults } = JSON.parse(await readFile(file, 'utf8')) as Results;
   const failed = testResults
     .flatMap(({ assertionResults }) => assertionResults)
-    .filter(({ status }) => status === 'failed')
-    .map(({ fullName }) => fullName);
-  t.same(failed, []);
-  t.equal(numPassedTests, testsExpected);
+    .filter(({ status }) => status === 'failed');
+  t.same(
+    failed.filter((result) => !dependsOnSpeed(result)),
+    [],
+  );
+  t.ok(failed.length === 0, 'the tests with deadlines pass too', { failed });
+  t.equal(numPassedTests + failed.length, testsExpected);
 }
 
 /** Sends each request to the next listener. */

@@ -101,12 +101,19 @@ t.test(
       named,
     );
     t.equal(machine.store.get('count'), commands?.length);
-    await until('the jobs', async () => (await queue.getCompletedCount()) >= jobs.length);
+    // Waiting for the completed count instead would report a lost job as a timeout.
+    await until(
+      'the jobs',
+      async () => (await queue.getJobCountByTypes('waiting', 'active')) === 0,
+    );
     t.strictSame(
       [await queue.count(), await queue.getCompletedCount(), handled.size],
       [0, jobs.length, jobs.length],
     );
-    t.equal((await queue.getWorkers()).length, 1, 'the new owner knows the worker');
+    await until(
+      'the new owner to know the worker',
+      async () => (await queue.getWorkers()).length === 1,
+    );
     await machine.close();
     await app.close();
     t.strictSame(
@@ -189,8 +196,9 @@ t.test('mishaps around a running owner', async (t) => {
   await loglog.streams.create('a', { content: large });
   await loglog.locks.request('lock', () => undefined);
   const [chunk] = await all(loglog.streams.read('a'));
-  t.ok(
-    chunk?.data.equals(large),
+  t.equal(
+    chunk?.data.compare(large),
+    0,
     'a blocked owner serves, after its socket and a link were deleted',
   );
   t.equal(await ownerOf(loglog), owner.pid);
@@ -211,7 +219,6 @@ t.test('a process takes over after its working directory was deleted', async (t)
   await until(
     'the takeover',
     async () => other.send('report') && (await once(other, 'message'))[0] === other.pid,
-    30_000,
   );
   await end(other, 'close');
   t.equal(other.exitCode, 0);

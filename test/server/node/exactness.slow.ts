@@ -77,7 +77,8 @@ t.test('a session that was fenced off stays so on every later leader', async (t)
   await client.transfer();
   const after = new RawConnection(t, (await cluster.leader()).address);
   const late = after.writer({ producer, session: 1, epoch });
-  t.match(await late.ended(), { code: 'EPOCH_FENCED', retry: 'no' });
+  const refusal = await late.ended();
+  t.same([refusal?.code, refusal?.retry], ['EPOCH_FENCED', 'no']);
 });
 
 t.test('a leader that no quorum confirms rejects nothing for the sake of its state', async (t) => {
@@ -96,8 +97,10 @@ t.test('a leader that no quorum confirms rejects nothing for the sake of its sta
 
   const followers = await cluster.followers();
   await Promise.all(followers.map(({ id }) => cluster.stopNode(id)));
-  t.equal((await leader.status()).role, 'leader', 'it does not know yet that it is alone');
+  // On a slow host, stopping the followers can take an election timeout.
+  t.ok((await leader.status()).role === 'leader', 'it does not know yet that it is alone');
   const alone = await append();
-  t.ok(alone instanceof LogLogError);
+  const isUndecided = alone instanceof LogLogError && alone.code !== 'CONDITION_FAILED';
+  t.equal(isUndecided, true, 'it neither stores nor rejects the entry', { alone });
   if (alone instanceof LogLogError) t.match(alone.code, /^(NOT_LEADER|NO_LEADER)$/);
 });
