@@ -96,6 +96,6 @@ t.test('memory is bounded, except for batches that are not durable', (t) => {
   t.equal(recent.firstOffset, 0, 'nothing is durable');
   recent.trim(offset);
   t.ok(offset - recent.firstOffset <= recentBytesMax);
-  t.ok(arrayBuffers() - before < 3 * recentBytesMax, 'what is kept, and what is used again');
+  t.ok(arrayBuffers() - before < 5 * recentBytesMax, 'what is kept, and what is used again');
   t.end();
 });

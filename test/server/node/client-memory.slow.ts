@@ -31,7 +31,7 @@ async function loadedCluster(t: Test, count: number) {
   return { cluster, client, check };
 }
 
-t.test('a node stays below 512 MiB and serves others while clients read nothing', async (t) => {
+t.test('a node stays below 1 GiB and serves others while clients read nothing', async (t) => {
   const cluster = await ProcessCluster.start(t, 1);
   const client = await connect(cluster.addresses);
   t.teardown(() => client.close());

@@ -9,7 +9,8 @@ import { loglogMethods } from '../../../proto/methods.js';
 import { grpcMessage } from '../api/raw-http2.js';
 import type { ProcessCluster } from '../../support/process-cluster.js';
 
-export const residentBytesMax = 512 * 2 ** 20;
+/** Twice the usual peak. Buffering the replies to the reads of one connection would take 1,200 MiB. */
+export const residentBytesMax = 1024 * 2 ** 20;
 
 const entry = Buffer.alloc(15 * 2 ** 20);
 const body = encodeEntries([entry]);

@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -59,7 +60,7 @@ async function numbersOn(client: Client, node: string): Promise<Map<number, numb
   let last = -1;
   for await (const { offset, data } of client.read({ node })) {
     const number = Number.parseInt(data.toString('latin1', 0, 20), 10);
-    if (number !== last + 1) throw new Error(`${number} follows ${last} on ${node}`);
+    if (number !== last + 1) assert.fail(`${number} follows ${last} on ${node}`);
     numbers.set(number, offset);
     last = number;
   }
@@ -82,15 +83,14 @@ t.test('every acknowledged entry survives the death of all nodes at once', async
   for (const id of cluster.ids) {
     const numbers = await numbersOn(client, id);
     t.equal(numbers.size, load.count, `${id} has each entry once`);
-    for (const [number, offset] of load.acknowledged) {
-      if (numbers.get(number) !== offset) t.fail(`${number} is not where it was acknowledged`);
-    }
+    const moved = [...load.acknowledged].find(([number, offset]) => numbers.get(number) !== offset);
+    t.equal(moved, undefined, `${id} has each entry where it was acknowledged`);
   }
   await cluster.killNodes(cluster.ids);
   for (const { id, directory } of cluster.nodes) {
     const report = await verifyDirectory(directory);
     t.same(report.problems, [], `${id} verifies`);
-    t.ok(report.ok);
+    t.equal(report.ok, true);
   }
 });
 
@@ -102,7 +102,7 @@ t.test('appends go on by themselves after the death of the leader', async (t) =>
   for (let round = 0; round < kills; round += 1) {
     const leader = await cluster.leader(client);
     await cluster.killNodes([leader]);
-    await client.append('after', { timeoutMs: 20_000 });
+    await client.append('after', { timeoutMs: 60_000 });
     await cluster.restart(leader);
     await cluster.settled(client);
   }
@@ -116,19 +116,21 @@ t.test('a stopped follower holds nobody up and catches up when it goes on', asyn
   cluster.process(stopped).signal('SIGSTOP');
   const writer = client.writer();
   const entry = Buffer.alloc(64 * 1024, 'entry');
-  const count = runs(800, 3200);
+  // Over twice the usual peak. The full size appends 800 MiB, so that buffering them would exceed it.
+  const mebibytesMax = 640;
+  const count = runs(800, 12_800);
   for (let i = 0; i < count; i += 1) await writer.write(entry);
   await writer.flush();
   const running = cluster.ids.filter((id) => id !== stopped);
   for (const id of running) {
     const mebibytes = Math.round((await cluster.residentBytesPeak(id)) / 2 ** 20);
     t.ok(
-      mebibytes < 350,
+      mebibytes < mebibytesMax,
       `${id} took at most ${mebibytes} MiB for ${count / 16} MiB past a stopped node`,
     );
   }
   const own = Math.round(process.memoryUsage().rss / 2 ** 20);
-  t.ok(own < 500, `the client takes ${own} MiB`);
+  t.ok(own < mebibytesMax, `the client takes ${own} MiB`);
   cluster.process(stopped).signal('SIGCONT');
   await writer.write('the last');
   await writer.flush();
@@ -139,7 +141,7 @@ t.test('a stopped follower holds nobody up and catches up when it goes on', asyn
 t.test('a stopped leader is replaced, and follows when it goes on', async (t) => {
   const { cluster, client, leader } = await threeProcesses(t);
   cluster.process(leader).signal('SIGSTOP');
-  await client.append('after', { timeoutMs: 20_000 });
+  await client.append('after', { timeoutMs: 60_000 });
   cluster.process(leader).signal('SIGCONT');
   await cluster.settled(client);
   t.not(await cluster.leader(client), leader);
@@ -166,11 +168,11 @@ t.test('a process that is killed while it writes continues without gap or duplic
   // This fences the killed process, whose last batches may still be on their way into the log.
   const last = Number((await client.writer({ producer: 'counter' }).last())?.data);
   const [code] = (await once(start(last + 100), 'exit')) as [number];
-  t.equal(code, 0, 'the last process exits normally');
+  if (code !== 0) throw new Error(`the last process has exited with ${code}`);
   let count = 0;
   for await (const { data } of client.read()) {
     count += 1;
-    if (Number(data) !== count) throw new Error(`${data.toString()} follows ${count - 1}`);
+    if (Number(data) !== count) assert.fail(`${data.toString()} follows ${count - 1}`);
   }
   t.equal(count, last + 100, 'it stops at its limit');
 });

@@ -5,9 +5,10 @@ import { connect } from '../../../index.js';
 import { ProcessCluster } from '../../support/process-cluster.js';
 import { sized } from '../../support/sizes.js';
 
-const appendedBytes = sized(5e8, 2e9);
+const appendedBytes = sized(8e8, 2e9);
 const entryBytes = 256 * 1024;
-const residentBytesMax = 350 * 2 ** 20;
+/** Over twice the usual peak, and less than what is appended. */
+const residentBytesMax = 600 * 2 ** 20;
 
 t.test(
   `${appendedBytes / 1e9} GB, while a tail reader stands still`,
