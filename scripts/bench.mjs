@@ -14,6 +14,7 @@ const programs = new Map(
     single: 'single/main.js',
     soak: 'soak/main.js',
     streams: 'streams/main.js',
+    'streams-memory': 'streams-memory.js',
     tables: 'tables/main.js',
     width: 'width/main.js',
   }),
