@@ -1,10 +1,10 @@
 # Three nodes of `loglog serve`. See docs/guide/three-hosts.md#containers.
-#   docker build --tag loglog:0.13.0 --file deploy/Dockerfile .
-#   secret=$(docker run --rm loglog:0.13.0 secret) && (umask 077; echo "LOGLOG_SECRET=$secret" >> deploy/.env)
+#   docker build --tag loglog:0.14.0 --file deploy/Dockerfile .
+#   secret=$(docker run --rm loglog:0.14.0 secret) && (umask 077; echo "LOGLOG_SECRET=$secret" >> deploy/.env)
 #   docker compose --file deploy/compose.yaml up --wait
 # An application in the same network sets LOGLOG_CLUSTER=loglog1,loglog2,loglog3 and the same LOGLOG_SECRET.
 x-node: &node
-  image: loglog:0.13.0
+  image: loglog:0.14.0
   command: [serve]
   environment:
     LOGLOG_PEERS: loglog1,loglog2,loglog3

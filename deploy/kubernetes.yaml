@@ -67,7 +67,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: loglog
-          image: loglog:0.13.0
+          image: loglog:0.14.0
           # The first three pods bootstrap the cluster, and the others join it as learners. A joining node must listen on
           # an address that its peers can reach. An empty variable counts as unset.
           command:

@@ -1,10 +1,10 @@
 /** Which releases and protocol versions work together. */
 
 /** The earliest release whose nodes and processes can run beside this one. */
-export const oldestRelease = '0.13.0';
+export const oldestRelease = '0.14.0';
 
-/** Its peer protocol version, which is `peerVersions.min`. */
-export const oldestPeerVersion = 14;
+/** The peer protocol version of 0.13.0, which gave logs their roles and machines their own log. Stored data depends on it, so it never changes. */
+export const rolesPeerVersion = 14;
 
 /** Positive if `one` is the later release. An unknown release precedes all others. */
 export function compareReleases(one = '', other = ''): number {

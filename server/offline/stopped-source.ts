@@ -8,7 +8,7 @@
 import { genesisChain } from '../../proto/batch.js';
 import { LogLogError } from '../../proto/errors.js';
 import { batchBytesMax } from '../../proto/limits.js';
-import { oldestPeerVersion } from '../../proto/versions.js';
+import { rolesPeerVersion } from '../../proto/versions.js';
 import { ObjectNames } from '../archive/object-names.js';
 import type { Disk } from '../disk/disk.js';
 import type { Identity } from '../identity/identity.js';
@@ -158,7 +158,7 @@ async function describeLog(environment: SourceEnvironment, log: StoppedLog): Pro
     endChain: state.endChain,
     mayBeSnapshot: true,
     // An upgraded log records its version. A backup from before the upgrade must remain the way back.
-    refusesEarlierReleases: firstVersionOf(identity) >= oldestPeerVersion,
+    refusesEarlierReleases: firstVersionOf(identity) >= rolesPeerVersion,
     reclaimed: to > 0 ? { from, to } : undefined,
     async copyTo(copy) {
       if (archive && copy.endOffset < localOffset) {

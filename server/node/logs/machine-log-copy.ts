@@ -12,7 +12,7 @@ import { namedLogArchive } from '../../../common/parse/archive-url.js';
 import { formatSize } from '../../../common/wording.js';
 import { LogLogError } from '../../../proto/errors.js';
 import { isProtected, placeholderCursors, tombstoneOf } from '../../../proto/protective-cursors.js';
-import { oldestPeerVersion } from '../../../proto/versions.js';
+import { rolesPeerVersion } from '../../../proto/versions.js';
 import type { Disk } from '../../disk/disk.js';
 import { DiskError } from '../../disk/disk.js';
 import { DiskSpace } from '../../disk/disk-space.js';
@@ -106,7 +106,7 @@ export async function awaitSpaceForCopy(
   logger: Logger,
 ): Promise<void> {
   const { store, driver } = defaultLog.control;
-  if (driver.membership.version >= oldestPeerVersion || !hasLeavingMachines(store.tip)) return;
+  if (driver.membership.version >= rolesPeerVersion || !hasLeavingMachines(store.tip)) return;
   const space = new DiskSpace(clock, (reason) => {
     if (reason !== null) logger.warn({ reason }, 'disk is full; waiting for space to start');
   });

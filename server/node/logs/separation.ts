@@ -19,7 +19,7 @@ import { logPages } from '../../../proto/buffer-owners.js';
 import { asLogLogError } from '../../../proto/errors.js';
 import { machineLogOf } from '../../../proto/machine-log.js';
 import { coversGap } from '../../../proto/space.js';
-import { oldestPeerVersion } from '../../../proto/versions.js';
+import { rolesPeerVersion } from '../../../proto/versions.js';
 import { findByName, isSettled } from '../../log/catalogue.js';
 import { findEntryIn, lastEntryEndIn } from '../../log/old-records.js';
 import { batchesOf } from '../../log/recent.js';
@@ -64,7 +64,7 @@ export class Separation {
     if (this.#isRunning || !hasLeavingMachines(store.tip)) return;
     const term = driver.leadingTerm;
     // Until the version is raised, an earlier release can still open the data.
-    if (term !== store.committed.lastTerm || this.#parts.catalogue.version < oldestPeerVersion)
+    if (term !== store.committed.lastTerm || this.#parts.catalogue.version < rolesPeerVersion)
       return;
     this.#isRunning = true;
     void this.#step(term)
