@@ -1,7 +1,6 @@
 /** The command line. It registers the commands, which are in commands/ and serve/. */
 import { Command, CommanderError } from 'commander';
 import { checkSpelling, credentialSettings } from '../common/parse/setting-names.js';
-import { removedCommand } from '../common/removed-names.js';
 import { namingEmptySecret } from '../common/secret/secret-variables.js';
 import { LogLogError } from '../proto/errors.js';
 import { packageVersion } from '../proto/generated.js';
@@ -135,15 +134,13 @@ export async function main(args: readonly string[]): Promise<number> {
     });
     return exitCodes.done;
   } catch (error) {
-    const known = error instanceof CommanderError ? usageError(error, args) : error;
+    const known = error instanceof CommanderError ? usageError(error) : error;
     reportError(namingEmptySecret(known, variables), args.includes('--json'));
     return exitCodeOf(known);
   }
 }
 
-function usageError({ code, message }: CommanderError, args: readonly string[]): LogLogError {
-  const removal = removedCommand(args);
-  if (removal !== undefined) return new LogLogError('CONFIG_INVALID', removal);
+function usageError({ code, message }: CommanderError): LogLogError {
   const isHelp = code === 'commander.help';
   const text = isHelp ? 'no command given; choose one above' : message.replace(/^error: /, '');
   return new LogLogError('CONFIG_INVALID', text.replace('\n(Did you mean', ' (Did you mean'));

@@ -85,11 +85,6 @@ export function checkOptions<Options extends object>(
   if (typeof options !== 'object' || options === null) {
     throw new LogLogError(code, `options of ${call} must be an object, got ${shown(options)}`);
   }
-  for (const name of required) {
-    if (options[name] !== undefined) continue;
-    const type: OptionType = types[name];
-    throw new LogLogError(type.code ?? code, `${call} needs the option ${name}, ${type.what}`);
-  }
   for (const name of Object.keys(options)) {
     const value: unknown = options[name as keyof Options];
     const type: OptionType | undefined = Object.hasOwn(types, name)
@@ -105,6 +100,12 @@ export function checkOptions<Options extends object>(
     const got = credentialOptions.has(name) ? `a value of type ${typeof value}` : shown(value);
     const message = `option ${name} of ${call} must be ${type.what}, got ${got}`;
     throw new LogLogError(type.code ?? code, message);
+  }
+  // An unknown option is reported first, because it may be the required one under another name.
+  for (const name of required) {
+    if (options[name] !== undefined) continue;
+    const type: OptionType = types[name];
+    throw new LogLogError(type.code ?? code, `${call} needs the option ${name}, ${type.what}`);
   }
 }
 

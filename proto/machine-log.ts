@@ -42,7 +42,7 @@ export function storedIdOf(logId: string): string {
 /** Why a machine cannot run in this log of entries. `hasMoved` says that the log had machines in an earlier release. */
 export function noMachinesReason(name: string | undefined, hasMoved: boolean): string {
   if (name === undefined)
-    return `the default log holds only entries, and state machines are in the log ${machineLogName}; upgrade this program to LogLog 0.13.0`;
+    return `the default log holds only entries, and state machines are in the log ${machineLogName}; upgrade this program`;
   const remedy = hasMoved
     ? `its machines have moved, with their state, to client.log('${machineLogOf(name)}'); open them there`
     : 'open the machine on the client of the cluster, or on a named log that has no entries';

@@ -1,7 +1,7 @@
 /** The public options of `read`, and their validation. */
 import { types } from 'node:util';
 import type { OptionTypes } from '../../common/option-types.js';
-import { checkOptions, optionTypes, shown } from '../../common/option-types.js';
+import { checkOptions, optionTypes } from '../../common/option-types.js';
 import { parseTimeOrAge } from '../../common/parse/time.js';
 import { LogLogError } from '../../proto/errors.js';
 import { checkReaderRelease } from '../earlier-copy.js';
@@ -67,16 +67,6 @@ export const readOptionTypes: OptionTypes<ReadOptions> = {
 };
 
 export function checkReadOptions(options: ReadOptions): void {
-  if ('records' in options && options.records !== undefined) {
-    const message =
-      "read has no option records; remove it: a log returns only what was appended to it, and client.log('_machines') has the records of state machines";
-    throw new LogLogError('INVALID_ARGUMENT', message);
-  }
-  if ('cursor' in options && options.cursor !== undefined) {
-    const call = `client.consume(${shown(options.cursor)}, { follow: ${options.follow === true} }, async (entry) => { … })`;
-    const message = `option cursor of read was removed in LogLog 0.13.0; move the body of the loop into await ${call}, which resumes at the saved position and needs no lock`;
-    throw new LogLogError('INVALID_ARGUMENT', message);
-  }
   checkOptions('read', options, readOptionTypes);
   checkReaderRelease(options);
   checkOneStart('read', options);

@@ -55,7 +55,7 @@ export function parseAge(text: string): number {
   if (milliseconds > 0 && lacksUnit(text)) {
     const count = text.trim();
     throw invalid(
-      `invalid age '${count}': add a unit, as in ${count}d for days, or ${count}s for the seconds that releases before 0.13.0 assumed`,
+      `invalid age '${count}': add a unit, as in ${count}d for days, or ${count}s for seconds`,
     );
   }
   if (milliseconds > 0) return milliseconds;

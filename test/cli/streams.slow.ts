@@ -99,17 +99,6 @@ t.test('tail decodes the reserved log, and the default log has only entries', as
   t.equal(String(await shell.output(['cat'])), 'onetwothree');
 });
 
-t.test('--records fails with the upgrade step', async (t) => {
-  for (const args of [
-    ['tail', '--records', 'hide'],
-    ['cat', '--frame', 'u32', '--records=raw'],
-  ])
-    t.match(await shell.run(args), {
-      status: 2,
-      stderr: /'--records' was removed .* delete the flag/,
-    });
-});
-
 t.test('the commands reach sharded streams through the nodes that serve them', async (t) => {
   await using streams = await Streams.open(node);
   const shards = await shell.lines('streams', 'shard', 'chats/', '--logs', '2');

@@ -20,10 +20,10 @@ const wrong: readonly (readonly [commandLine: string, reason: RegExp])[] = [
   ['serve --id n1 --data x --listen 127.0.0.1:1', /use --cluster-name, .* the file 'identity'/],
   ['serve --data x --listen 127.0.0.1:1', /id is missing: use --id, the variable LOGLOG_ID, or/],
   ['append --split 1KiB backup.tar', /to append a file, use --file/],
-  ['serve --id n1 --new-cluster=orders', /'--new-cluster' was removed .*; write --cluster-name/],
-  ['upgrade finalize', /'upgrade finalize' was removed .*; delete the command, or write/],
-  ['upgrade all --yes', /'upgrade all' was removed .* 'loglog upgrade'/],
-  ['streams upgrade', /'streams upgrade' was removed .* 'loglog upgrade'/],
+  ['serve --id n1 --new-cluster=orders', /unknown option '--new-cluster/],
+  ['tail --records hide', /unknown option '--records'/],
+  ['upgrade finalize', /too many arguments for 'upgrade'/],
+  ['streams upgrade', /unknown command 'upgrade'|too many arguments for/],
   ['bench append --concurrency 65536 --size 1MiB', /at most 1 GiB/],
   ['bench append --nodes 3 --cluster 127.0.0.1:1', /choose one of them/],
 ];
@@ -39,15 +39,13 @@ t.test('a wrong command line exits with 2 and says why', async (t) => {
   }
 });
 
-t.test('a removed option of Node.start is rejected with its replacement', async (t) => {
-  const directory = await temporaryDirectory(t);
-  for (const [removed, message] of [
-    [{ newCluster: 'orders' }, /^'newCluster' was removed .*; write clusterName$/],
-    [{ createIfEmpty: 'orders' }, /^'createIfEmpty' was removed .*; write clusterName$/],
-    [{ ownProcess: true }, /^'ownProcess' was removed .*; write thread: false/],
-  ] as const) {
-    const options = { id: 'n1', directory, ...removed } as never;
-    await t.rejects(Node.start(options), { code: 'CONFIG_INVALID', message });
+t.test('a removed option of Node.start is rejected as unknown', async (t) => {
+  for (const name of ['newCluster', 'createIfEmpty', 'ownProcess']) {
+    const options = { id: 'n1', directory: 'unused', [name]: 'orders' };
+    await t.rejects(Node.start(options as never), {
+      code: 'CONFIG_INVALID',
+      message: `Node.start has no option '${name}'`,
+    });
   }
 });
 

@@ -115,7 +115,7 @@ t.test('a reader gets no records of streams, keys and machines', async (t) => {
   t.same(await texts(client), ['first', 'LLm1 is text', 'third']);
   t.same(await texts(client, { limit: 2, follow: true }), ['first', 'LLm1 is text']);
   t.match((await texts(client.log('_machines')))[0], /^LLm1/);
-  await t.rejects(texts(client, { records: 'hide' } as object), /no option records; remove it/);
+  await t.rejects(texts(client, { records: 'hide' } as object), /read has no option 'records'/);
 });
 
 t.test('a stopped application without streams is listed, restored and salvaged', async (t) => {

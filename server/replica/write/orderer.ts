@@ -523,7 +523,7 @@ export class Orderer {
 }
 
 function noEntries(name = ''): LogLogError {
-  const reason = `log ${name} holds state machines, so it takes no entries; append to another log, or if this program runs a machine, upgrade it to LogLog 0.13.0`;
+  const reason = `log ${name} holds state machines, so it takes no entries; append to another log`;
   return new LogLogError('INVALID_ARGUMENT', reason);
 }
 
