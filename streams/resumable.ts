@@ -1,5 +1,5 @@
 /** `@loglog/loglog/resumable`: the context of the package `resumable-stream`, on streams instead of Redis. */
-import { internal } from '../client/internal.js';
+import { checkRelease, internal } from '../client/internal.js';
 import type { OptionTypes } from '../common/option-types.js';
 import { checkOptions, optionTypes, shown } from '../common/option-types.js';
 import { asLogLogError, LogLogError } from '../proto/errors.js';
@@ -58,8 +58,10 @@ export interface ResumableStreamContext {
 const resumableTypes: OptionTypes<ResumableOptions> = {
   streams: {
     what: 'the streams of open() or Streams.open()',
-    accepts: (value) =>
-      typeof (Object(value) as Partial<Streams>)[internal]?.pipeFrom === 'function',
+    accepts: (value) => {
+      checkRelease(value);
+      return typeof (Object(value) as Partial<Streams>)[internal]?.pipeFrom === 'function';
+    },
   },
   waitUntil: {
     what: 'a function or null',

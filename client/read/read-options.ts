@@ -4,7 +4,6 @@ import type { OptionTypes } from '../../common/option-types.js';
 import { checkOptions, optionTypes } from '../../common/option-types.js';
 import { parseTimeOrAge } from '../../common/parse/time.js';
 import { LogLogError } from '../../proto/errors.js';
-import { checkReaderRelease } from '../earlier-copy.js';
 
 /** Options of `client.read`. Without any, it reads from the start of the log to its current end. */
 export interface ReadOptions {
@@ -68,7 +67,6 @@ export const readOptionTypes: OptionTypes<ReadOptions> = {
 
 export function checkReadOptions(options: ReadOptions): void {
   checkOptions('read', options, readOptionTypes);
-  checkReaderRelease(options);
   checkOneStart('read', options);
 }
 

@@ -1,5 +1,5 @@
 /** Where a machine keeps its state, and what that state reflects. */
-import { internal } from '../../client/internal.js';
+import { checkRelease, internal } from '../../client/internal.js';
 import type { LogLogError } from '../../proto/errors.js';
 
 /** The machine's own data, which a store saves atomically with the applied offset. */
@@ -99,5 +99,6 @@ export interface CommandGroups {
 
 /** Only the SQLite store has groups. */
 export function groupsOf(store: StateStore<unknown>): CommandGroups | undefined {
+  checkRelease(store);
   return (store as { readonly [internal]?: CommandGroups })[internal];
 }

@@ -1,6 +1,6 @@
 /** Named locks across all processes of a cluster, after the Web Locks API. */
 import { Scope, untilAborted } from '../../common/call-scope.js';
-import { internal } from '../../client/internal.js';
+import { internal, markRelease } from '../../client/internal.js';
 import { keepingAlive, keepingAliveUntil } from '../../common/keep-alive.js';
 import type { OptionTypes } from '../../common/option-types.js';
 import { checkOptions, optionTypes, shown } from '../../common/option-types.js';
@@ -63,6 +63,10 @@ const lockOptionTypes: OptionTypes<LockOptions> = {
 
 /** Cluster-wide exclusive locks with leases, modeled on the Web Locks API. Use the property `locks` of `open`. */
 export class Locks {
+  static {
+    markRelease(this);
+  }
+
   /** For `createBackend`. */
   readonly [internal]: RecordClient;
   readonly #turns: LocalTurns = new Map();

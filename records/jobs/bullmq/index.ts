@@ -1,6 +1,6 @@
 /** The entry `@loglog/loglog/bullmq`. It imports only the types of BullMQ. */
 import type { BackendFactory, IQueueBackend, QueueBaseOptions } from 'bullmq';
-import { internal } from '../../../client/internal.js';
+import { checkRelease, internal } from '../../../client/internal.js';
 import { keepingAlive } from '../../../common/keep-alive.js';
 import { LogLogError } from '../../../proto/errors.js';
 import type { Locks } from '../../locks/locks.js';
@@ -32,7 +32,9 @@ type Factory = (
  * ```
  */
 export async function createBackend(loglog: { readonly locks: Locks }): Promise<Factory> {
-  const client = (loglog as Partial<typeof loglog> | undefined)?.locks?.[internal];
+  const { locks } = Object(loglog) as Partial<typeof loglog>;
+  checkRelease(locks);
+  const client = locks?.[internal];
   if (client === undefined)
     throw new LogLogError('INVALID_ARGUMENT', 'createBackend needs the result of await open()');
   await keepingAlive(client.ready());

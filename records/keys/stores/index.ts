@@ -2,7 +2,7 @@
  * The entry `@loglog/loglog/stores`: stores for other libraries, on top of `keys`. Their types are structural, so they
  * compile without those libraries. See docs/guide/replace-redis.md.
  */
-import { internal } from '../../../client/internal.js';
+import { checkRelease, internal } from '../../../client/internal.js';
 import type { Clock } from '../../../common/clock.js';
 import type { OptionTypes } from '../../../common/option-types.js';
 import { checkOptions } from '../../../common/option-types.js';
@@ -115,13 +115,14 @@ async function prepare(
   prefix: string,
 ): Promise<{ space: KeySpace; clock: Clock }> {
   const { keys, locks } = Object(loglog) as Partial<Opened>;
+  checkRelease(locks);
   const client = locks?.[internal];
   if (keys === undefined || client === undefined)
     throw new LogLogError(
       'INVALID_ARGUMENT',
       `${call} requires the result of open(); await it first`,
     );
-  // A missing upgrade must fail at startup, because Keyv 5 reports a failed read as a miss.
+  // An unusable cluster must fail at startup, because Keyv 5 reports a failed read as a miss.
   await keys.get(prefix);
   return { space: new KeySpace(keys, prefix), clock: client.caller.clock };
 }
