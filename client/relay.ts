@@ -1,5 +1,6 @@
 /** Sends a relayed call to one node, once. The caller chooses the node and decides whether to retry. */
 import { asLogLogError, LogLogError, withOutcome } from '../proto/errors.js';
+import { packageVersion } from '../proto/generated.js';
 import type { RelayReply, RelayRight } from '../proto/relay.js';
 import { checkRelayed } from '../proto/relay.js';
 import type { Scope } from '../common/call-scope.js';
@@ -30,7 +31,8 @@ export async function relay(
     await log.ready(signal);
     if (signal.aborted) throw reasonOf(signal);
     isSent = true;
-    const request = { service, appends: right === 'append', payload, ...log.identity() };
+    const appends = right === 'append';
+    const request = { service, appends, payload, release: packageVersion, ...log.identity() };
     const api = root.findService(node) ?? log.service(node);
     const reply = await new Promise<RelayReply>((resolve, reject) => {
       // A node in this process may ignore the signal.

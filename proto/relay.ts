@@ -18,6 +18,8 @@ export interface RelayRequest {
   readonly appends: boolean;
   readonly payload: Buffer;
   readonly clusterId?: string;
+  /** The client's release; empty if it names none. Absent on a stream, which follows an accepted unary call. */
+  readonly release?: string;
 }
 
 export interface RelayReply {

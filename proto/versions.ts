@@ -13,6 +13,11 @@ export function compareReleases(one = '', other = ''): number {
   return [0, 1, 2].map((index) => partOf(one, index) - partOf(other, index)).find(Boolean) ?? 0;
 }
 
+/** Names the release that another process claims to run, for the message of a refusal. */
+export function describedRelease(release = ''): string {
+  return /^[\w.+-]{1,32}$/.test(release) ? `LogLog ${release}` : 'an earlier release';
+}
+
 /** A version is added when an older client or node would misunderstand a newer one. */
 export const protocolVersions: VersionRange = { min: 1, max: 1 };
 

@@ -2,6 +2,7 @@
 import type { ErasureService } from '../../proto/erasure.js';
 import { erasureServices, isErasureService } from '../../proto/erasure.js';
 import { LogLogError } from '../../proto/errors.js';
+import { packageVersion } from '../../proto/generated.js';
 import { jobSummaryService } from '../../proto/job-summary.js';
 import type {
   LocalRelays,
@@ -13,6 +14,7 @@ import type {
 } from '../../proto/relay.js';
 import { checkRelayed, groupSamplesService, handlerFailure } from '../../proto/relay.js';
 import type { WaitForCapacity } from '../../proto/service.js';
+import { compareReleases, describedRelease, oldestRelease } from '../../proto/versions.js';
 
 /** Concurrent calls on a node. */
 export const relayCallsMax = 4096;
@@ -70,10 +72,11 @@ export class Relays implements RelayHost, LocalRelays {
 
   async call(
     target: Pick<RelayedCall, 'log' | 'refusal'>,
-    { service, appends, payload }: RelayRequest,
+    { service, appends, payload, release }: RelayRequest,
     signal: AbortSignal,
     waitForCapacity?: WaitForCapacity,
   ): Promise<RelayReply> {
+    if (release !== undefined && release !== packageVersion) checkClientRelease(release);
     checkRelayed(payload, 'none');
     const handler = this.#handlers.get(service);
     if (handler === undefined || service === groupSamplesService) {
@@ -115,4 +118,11 @@ export class Relays implements RelayHost, LocalRelays {
     this.#waitingBytes += bytes;
     await granted.finally(() => (this.#waitingBytes -= bytes));
   }
+}
+
+/** A client of a later release makes the same check at its first status. */
+function checkClientRelease(release: string): void {
+  if (compareReleases(release, oldestRelease) >= 0) return;
+  const message = `this client runs ${describedRelease(release)}, and the node runs ${packageVersion}; upgrade the client`;
+  throw new LogLogError('PROTOCOL_VERSION', message);
 }

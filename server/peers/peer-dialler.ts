@@ -13,7 +13,6 @@ import {
   encodePeerHello,
   helloOf,
   mismatch,
-  rejectionBy,
 } from './peer-codec.js';
 import type { ConnectionOptions } from './peer-connections.js';
 import {
@@ -173,10 +172,8 @@ export class PeerDialler {
       this.receivedUpToMs = Infinity;
       if (this.#closed) return;
       if (hello !== undefined) this.#absentSinceMs = clock.monotonicMs();
-      if (code === rejectedCloseCode || code === rivalCloseCode) {
-        const text = rejectionBy(this.#peer, reason.toString(), this.#options.nodeId);
-        problem = { type: 'rejection', reason: text };
-      }
+      if (code === rejectedCloseCode || code === rivalCloseCode)
+        problem = { type: 'rejection', reason: reason.toString() };
       if (code === rivalCloseCode)
         this.#handlers.onRival(`${reason.toString()} (says ${this.#peer})`);
       this.#report(problem ?? { type: 'absence', reason: 'the connection was closed' });

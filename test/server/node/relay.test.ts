@@ -5,6 +5,7 @@ import { deferred } from '../../../common/call-scope.js';
 import { internal } from '../../../client/internal.js';
 import type { Client } from '../../../index.js';
 import { LogLogError } from '../../../proto/errors.js';
+import { packageVersion } from '../../../proto/generated.js';
 import { relayBytesMax } from '../../../proto/relay.js';
 import { relayCallsMax, Relays, waitingReplyBytesMax } from '../../../server/node/relays.js';
 import { EmbeddedCluster, until } from '../../support/embedded-cluster.js';
@@ -95,4 +96,27 @@ t.test('calls and waiting replies are limited', async (t) => {
     await Promise.all(running);
     await t.resolves(send());
   }
+});
+
+t.test('a call of an earlier release is refused before its handler runs', async (t) => {
+  const relays = new Relays(() => undefined);
+  let calls = 0;
+  relays.register('echo', async ({ payload }) => ((calls += 1), payload));
+  const send = (release: string): Promise<unknown> =>
+    relays.call(
+      { log: undefined },
+      { service: 'echo', appends: true, payload: call.payload, release },
+      new AbortController().signal,
+    );
+  for (const [release, runs] of [
+    ['0.13.9', 'LogLog 0.13.9'],
+    ['', 'an earlier release'],
+    ['\n'.repeat(1000), 'an earlier release'],
+  ] as const) {
+    const message = `this client runs ${runs}, and the node runs ${packageVersion}; upgrade the client`;
+    await t.rejects(send(release), { code: 'PROTOCOL_VERSION', outcome: 'none', message });
+  }
+  t.equal(calls, 0);
+  await send(packageVersion);
+  t.equal(calls, 1);
 });

@@ -319,7 +319,7 @@ t.test('an invalid hello is rejected with a reason', async (t) => {
     { bytes: Buffer.from('garbage'), reason: /malformed message/ },
     { bytes: encodePeerMessage(heartbeat(1)), reason: /malformed message/ },
     {
-      bytes: encodePeerHello({ ...hello, versionMin: 1, versionMax: 2 }),
+      bytes: encodePeerHello({ ...hello, versionMin: 1, versionMax: 2, release: '0.1.0' }),
       reason: /^b runs LogLog .+, a runs .+; stop all nodes/,
     },
     {

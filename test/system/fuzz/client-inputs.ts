@@ -18,6 +18,7 @@ import {
 import { dataBatch } from '../../support/raw-streams.js';
 import type { Dice } from '../../simulation/cluster/dice.js';
 import { mutated, noise, packetsOf } from './mutations.js';
+import { packageVersion } from '../../../proto/generated.js';
 
 const versions = { min: 1, max: 1 };
 
@@ -82,7 +83,12 @@ const calls: readonly Call[] = [
   sample(readBase, { position: 0 }),
   sample(loglogMethods.listLogs, { linearizable: true }),
   sample(loglogMethods.changeLogs, { change: { type: 'create', name: 'fuzz', nodes: ['n1'] } }),
-  sample(loglogMethods.relay, { service: 'streams', appends: true, payload: batch.body }),
+  sample(loglogMethods.relay, {
+    service: 'streams',
+    appends: true,
+    release: packageVersion,
+    payload: batch.body,
+  }),
   sample(
     loglogMethods.relayStream,
     { calls: [{ id: 1, service: 'streams', appends: true, payload: batch.body }] },
