@@ -95,8 +95,6 @@ export interface DirectoryClient {
   readonly client: Client;
   readonly directory: string;
   readonly options: SharedOptions;
-  /** Whether a process of an earlier release than the node's has the directory open now. */
-  readonly hasEarlier: () => boolean;
   /** Whether an application runs the node now. */
   readonly hasApplication: () => boolean;
   /** Whether a command runs the node, so that `options` are not those of the application. */
@@ -155,7 +153,6 @@ export async function connectToDirectory(
       client: clientOf(attachment),
       directory,
       options,
-      hasEarlier: () => attachment.hasEarlier,
       hasApplication: () => attachment.hasApplication,
       isStopped: contendAsCommand !== undefined,
       detach: () => attachment.close(),

@@ -237,7 +237,7 @@ t.test('status --json keeps its names', async (t) => {
   await shell.append([], 'something\n');
   const { nodes, ...rest } = await shell.json('status');
   t.match(rest, { clusterId: /^[0-9a-f]{64}$/, leader: 'n3', term: Number });
-  t.equal(rest.upgradePending, false, 'a new cluster has every feature');
+  t.equal(rest.upgradePending, false, 'the first start completes every upgrade');
   t.equal(nodes.length, cluster.nodes.length);
   for (const [index, { id, address }] of cluster.nodes.entries()) {
     t.match(nodes[index], {

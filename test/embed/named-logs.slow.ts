@@ -5,7 +5,6 @@ import { join } from 'node:path';
 import t from 'tap';
 import { resultOf } from '../cli/shell.js';
 import { collect, textsOf } from '../client/helpers.js';
-import { isUpgradePending } from '../../embed/pending-upgrade.js';
 import type { LogLog } from '../../index.js';
 import { Node, open } from '../../index.js';
 import { systemDisk } from '../../server/index.js';
@@ -75,7 +74,6 @@ t.test('growth replicates the logs, except one that was created with one replica
   await loglog('logs delete local --yes --data n1');
   await stop('n1');
   await second.streams.append('chats/1', 'two');
-  t.notOk(await isUpgradePending(second.client, 60_000), 'without the node that began the cluster');
   await second.keys.set('first', 'use of keys');
   t.same(await contentsOf(second), ['tea', 'onetwo']);
   await stop('n2', 'n3');
@@ -87,10 +85,6 @@ t.test('recovered logs are adopted before the application starts', async (t) => 
   t.match(await loglog('logs adopt --all --replace --data n2'), 'log orders is on n2');
   const [first, second] = await startAll();
   t.same(await contentsOf(second), ['tea', 'onetwo']);
-  t.notOk(
-    await isUpgradePending(second.client, 60_000),
-    'it keeps the features that it began with',
-  );
   await untilReplicated(second);
   await first.client.log('orders').append('milk');
   await loglog('backup nightly --data n1');

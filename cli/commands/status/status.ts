@@ -27,9 +27,6 @@ const answerTimeoutMs = 3000;
 /** `--json` has all consumers. */
 const shownConsumersMax = 20;
 
-const upgradeNote =
-  "note: an upgrade is pending; when every process runs this release and you will not roll back, run 'loglog upgrade'";
-
 export function statusCommand(): Command {
   return commandOnCluster('status', 'show the leader and the state of every node')
     .addOption(logOption())
@@ -49,36 +46,23 @@ export function statusCommand(): Command {
             ? await checkCluster(client, status, timeoutMs)
             : await checkOneLog(client, options.log, status, timeoutMs);
         problem = problemIn(status, logs);
-        const upgradePending =
-          options.log === undefined ? await checkUpgrade(client, status, timeoutMs) : null;
         const { consumers = { rows: [], unchecked: [] } } = logs;
         const lines = [
           ...statusLines(status, logs),
           ...consumerLines(consumers, shownConsumersMax),
-          ...(upgradePending ? [upgradeNote] : []),
         ];
         // printResult would escape the colors of the lines.
         if (options.json)
           await printResult(options, {
             ...statusJson(status, logs),
             consumers: consumers.rows,
-            upgradePending,
+            // The first start completes every upgrade.
+            upgradePending: false,
           });
         else await printLines(...lines.map(withNamedTarget));
       });
       if (problem !== undefined) throw problem;
     });
-}
-
-/** Null if that is unknown. A node that does not respond would also delay this check. */
-async function checkUpgrade(
-  client: Client,
-  { leader, nodes }: ClusterStatus,
-  timeoutMs: number,
-): Promise<boolean | null> {
-  if (leader === null || nodes.some(({ reachable }) => !reachable)) return null;
-  const { isUpgradePending } = await import('../../../embed/pending-upgrade.js');
-  return isUpgradePending(client, timeoutMs).catch(() => null);
 }
 
 async function checkOneLog(
