@@ -12,7 +12,7 @@ import type { OperationName, RequestOf, ResultOf } from '../../../records/operat
 import type { Outcome } from '../../../records/core/refusal.js';
 import { Refusal } from '../../../records/core/refusal.js';
 import { Transaction } from '../../../records/core/transaction.js';
-import { jobsVersions } from '../../../records/core/versions.js';
+import { newestVersion } from '../../../records/core/versions.js';
 import { KeyValueStore } from '../../../machine/store/key-value-store.js';
 import { LevelDisk } from '../../../machine/level/level-disk.js';
 import { diceOf, seededRandom } from '../../../testing/seeded-random.js';
@@ -27,7 +27,7 @@ class Replica {
   store: KeyValueStore;
   timeMs = 1_700_000_000_000;
   term = 1;
-  version = jobsVersions.length;
+  version = newestVersion;
   #sequence = 0;
 
   static async open(): Promise<Replica> {
@@ -123,7 +123,7 @@ async function randomRun(seed: number, succeeded: Set<unknown>): Promise<string[
   ];
   for (let step = 0; step < 150; step += 1) {
     // Each run passes through all versions, so that a later one meets the records of the earlier ones.
-    main.version = 1 + Math.floor((step / 150) * jobsVersions.length);
+    main.version = 1 + Math.floor((step / 150) * newestVersion);
     random.nowMs = main.timeMs += dice.below(30) === 0 ? 70_000 : dice.below(1000);
     if (dice.below(30) === 0) main.term += 1;
     const valid = Array.from({ length: 1 + dice.below(8) }, () => random.next());
