@@ -5,7 +5,6 @@
  */
 import type { Clock, RandomSource } from '../common/clock.js';
 import type { PeerHandlers, PeerMessage, PeerTransport } from '../server/peers/peer-messages.js';
-import { peerVersions } from '../server/raft/types.js';
 import type { NodeId, PeerState } from '../server/raft/types.js';
 import { Bandwidth, wireBytes } from './bandwidth.js';
 import type { Delay } from './delays.js';
@@ -289,7 +288,7 @@ export class PeerNetwork {
       const state = port.state();
       link.incarnation = state.incarnation;
       const { incarnation } = peer.state();
-      peer.clock.deliver(() => peer.handlers.onHandshake(from, state, peerVersions.max));
+      peer.clock.deliver(() => peer.handlers.onHandshake(from, state));
       port.clock.deliver(() => {
         port.handlers.onAddress(to, peer.clientAddress);
         port.handlers.onLink(to, incarnation);

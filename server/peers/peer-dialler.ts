@@ -2,12 +2,12 @@
 import type { Socket } from 'node:net';
 import { type RawData, WebSocket } from 'ws';
 import type { Timer } from '../../common/clock.js';
+import { peerVersions } from '../raft/types.js';
 import type { NodeId } from '../raft/types.js';
 import { HandshakeTimeout } from './handshake-timeout.js';
 import { ImpliedHeartbeats } from './implied-heartbeats.js';
 import type { PeerHello } from './peer-codec.js';
 import {
-  agreedVersion,
   decodePeerHello,
   decodePeerMessage,
   encodePeerHello,
@@ -243,8 +243,7 @@ export class PeerDialler {
     }
     this.#redialMs = redialMsMin;
     this.#reported = '';
-    const protocol = agreedVersion(hello, this.#options);
-    const fields = { peer: this.#peer, address: this.#dialled, protocol };
+    const fields = { peer: this.#peer, address: this.#dialled, protocol: peerVersions.max };
     this.#options.logger.info(fields, 'connected to a peer');
     if (this.#options.path === undefined) this.#options.onReached?.(this.#peer, this.#dialled);
     const { clientAddress, incarnation, process, startTerm, term, durableOffset } = hello;
@@ -252,7 +251,7 @@ export class PeerDialler {
     if (clientAddress !== '') this.#handlers.onAddress(this.#peer, clientAddress);
     const committed = hello.committed && { committed: hello.committed };
     const state = { incarnation, process, startTerm, term, durableOffset, ...committed };
-    this.#handlers.onHandshake(this.#peer, state, hello.versionMax);
+    this.#handlers.onHandshake(this.#peer, state);
     return hello;
   }
 

@@ -39,12 +39,8 @@ export class PeerLinks {
     );
   }
 
-  follow(
-    addresses: ReadonlyMap<NodeId, string>,
-    version: number,
-    outdated?: readonly NodeId[],
-  ): void {
-    this.#transport.follow(addresses, version, outdated);
+  follow(addresses: ReadonlyMap<NodeId, string>, outdated?: readonly NodeId[]): void {
+    this.#transport.follow(addresses, outdated);
   }
 
   send(to: NodeId, message: PeerMessage): void {

@@ -5,7 +5,6 @@ import { noMetrics } from '../../common/metrics.js';
 import { Metronome } from '../../common/metronome.js';
 import { assert, LogLogError } from '../../proto/errors.js';
 import type { ClusterAnswer } from '../identity/bootstrap.js';
-import { foundingVersion } from '../raft/types.js';
 import type { NodeId, PeerState } from '../raft/types.js';
 import { PeerCallers } from './peer-callers.js';
 import type { PeerHello } from './peer-codec.js';
@@ -18,7 +17,7 @@ import { isDialable } from './peer-messages.js';
 
 export interface WebSocketPeersOptions extends Omit<
   ConnectionOptions,
-  'clusterId' | 'lineage' | 'state' | 'clusterVersion' | 'roundTrips' | 'pings'
+  'clusterId' | 'lineage' | 'state' | 'roundTrips' | 'pings'
 > {
   readonly metrics?: Metrics;
   readonly listen: ListenAddress;
@@ -41,7 +40,6 @@ export class WebSocketPeers implements PeerTransport {
   #acceptor: PeerAcceptor | undefined;
   readonly #diallers = new Map<NodeId, PeerDialler>();
   readonly #guests = new Set<NodeId>();
-  #clusterVersion: number = foundingVersion;
   /** Set when the transport starts. */
   #dial: (id: NodeId, address: string) => PeerDialler = () => {
     throw new Error('the transport has not started');
@@ -108,9 +106,8 @@ export class WebSocketPeers implements PeerTransport {
     const cluster = this.#options.cluster();
     assert(cluster?.phase === 'member', 'a node is a member before it connects to peers');
     const { clusterId, lineage } = cluster;
-    const clusterVersion = () => this.#clusterVersion;
     const roundTrips = this.#roundTrips;
-    const options = { ...this.#options, clusterId, lineage, state, clusterVersion, roundTrips };
+    const options = { ...this.#options, clusterId, lineage, state, roundTrips };
     this.#dial = (id, address) => new PeerDialler(id, address, options, handlers);
     const onLink = (peer: NodeId, incarnation: number | null) => {
       if (incarnation === null && this.#guests.delete(peer)) this.#drop(peer);
@@ -128,15 +125,10 @@ export class WebSocketPeers implements PeerTransport {
       else dialler.findRival(hello.process, onFound);
     });
     this.#listener.attach(options.path ?? '', this.#acceptor);
-    this.follow(options.peers, this.#clusterVersion);
+    this.follow(options.peers);
   }
 
-  follow(
-    addresses: ReadonlyMap<NodeId, string>,
-    version: number,
-    outdated?: readonly NodeId[],
-  ): void {
-    this.#clusterVersion = version;
+  follow(addresses: ReadonlyMap<NodeId, string>, outdated?: readonly NodeId[]): void {
     for (const id of [...this.#diallers.keys()]) {
       if (addresses.has(id) || this.#guests.has(id)) continue;
       this.#drop(id);

@@ -27,7 +27,6 @@ export function connectPeer(core: Core, peer: NodeId, incarnation: number): Link
     up: false,
     incarnation,
     process: null,
-    version: 0,
     metTick: null,
     term: 0,
     matchOffset: 0,

@@ -101,17 +101,6 @@ export const memberMutations: readonly Mutation[] = [
     'false',
     'withMember',
   ]),
-  breaks(
-    'upgrades need every node',
-    'finalized-early',
-    'ends an upgrade while a member still runs the older release',
-    ['if (version < newest)', 'if (false)', 'withNewestVersion'],
-  ),
-  breaks('upgrades need every node', 'finalized-alone', 'ends an upgrade while a member is down', [
-    'id !== ownId && !isHeardPeer(core, leader, id)',
-    'false',
-    'withNewestVersion',
-  ]),
   changesNothing('members-by-age', 'lists members in the order in which they joined', [
     'added.toSorted((a, b) => (a.id < b.id ? -1 : 1))',
     'added',

@@ -33,7 +33,6 @@ export const rules = {
     'first the old and the new ones decide together, one change at a time',
   'learners only receive': 'what is committed, until they keep up and become voters',
   'nodes leave for good': 'a leader after it has handed over; all return as new incarnations',
-  'upgrades need every node': 'their end makes an older release stop',
   'incarnations are admitted': 'by a majority without the node; until then nothing of it counts',
   'nobody is replaced who is there': 'and only while a majority is there without the node',
   'incarnations end': 'the leader forgets the old one, and an older copy is one that ended',

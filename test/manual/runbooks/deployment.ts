@@ -128,10 +128,10 @@ export class Deployment {
     ];
   }
 
-  /** Starts a process without waiting for it. `preload` is the URL of a module to import first. */
-  launch(id: string, preload: string = hostFaults): WatchedProcess {
+  /** Starts a process without waiting for it. */
+  launch(id: string): WatchedProcess {
     const { NODE_OPTIONS: before = '' } = process.env;
-    process.env['NODE_OPTIONS'] = `${before} --import=${preload}`;
+    process.env['NODE_OPTIONS'] = `${before} --import=${hostFaults}`;
     process.env['HOST_FAULTS'] = this.path(`${id}.faults`);
     const started = new WatchedProcess(
       this.node(id),

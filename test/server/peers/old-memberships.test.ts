@@ -1,7 +1,6 @@
 import t from 'tap';
 import { planNodes } from '../../../cli/serve/local-cluster.js';
 import { splitAddress } from '../../../common/parse/address.js';
-import { foundingVersion } from '../../../server/raft/types.js';
 import { freeBasePort } from '../../support/ports.js';
 import { until } from '../api/grpc-fixture.js';
 import { loopback, startAll } from './peer-fixture.js';
@@ -14,7 +13,7 @@ t.test('a node hears a leader again that an old membership does not list', async
   );
   if (leader === undefined || replica === undefined) throw new Error('two nodes were started');
   await until(() => leader.node.up.has('b') && replica.node.up.has('a'));
-  replica.transport.follow(new Map(), foundingVersion);
+  replica.transport.follow(new Map());
   await until(() => {
     leader.transport.send('b', { type: 'timeoutNow', term: 1 });
     return replica.node.received.length > 0;
@@ -34,9 +33,9 @@ t.test(
     if (leader === undefined || replica === undefined) throw new Error('two nodes were started');
     await until(() => leader.node.up.has('b') && replica.node.up.has('a'));
     const addresses = new Map([['a', former?.peerAddress ?? '']]);
-    replica.transport.follow(addresses, foundingVersion);
+    replica.transport.follow(addresses);
     await until(() => !leader.node.up.has('b'));
-    replica.transport.follow(addresses, foundingVersion, ['a']);
+    replica.transport.follow(addresses, ['a']);
     await until(() => {
       leader.transport.send('b', { type: 'timeoutNow', term: 1 });
       return replica.node.received.length > 0;

@@ -10,14 +10,15 @@ import { headerBytes } from '../../../proto/limits.js';
 import type { Item, PeerMessage } from '../../../server/peers/peer-messages.js';
 import type { PeerHello } from '../../../server/peers/peer-codec.js';
 import {
-  agreedVersion,
   decodePeerHello,
   decodePeerMessage,
   encodePeerHello,
   encodePeerMessage,
+  mismatch,
 } from '../../../server/peers/peer-codec.js';
 import { decodeAny, decodeEnvelope } from '../../../server/peers/peer-envelope.js';
-import { foundingVersion, peerVersions } from '../../../server/raft/types.js';
+import { peerVersions } from '../../../server/raft/types.js';
+import { packageVersion } from '../../../proto/generated.js';
 
 const integer = fc.maxSafeNat();
 const text = fc.string({ unit: 'grapheme' });
@@ -225,23 +226,20 @@ const someHello: PeerHello = {
   durableOffset: 0,
 };
 
-t.test('two nodes use the largest version that both speak', async (t) => {
+t.test('a peer of another protocol version is refused with both releases', async (t) => {
   const { min, max } = peerVersions;
-  const agreed = (
-    versionMin: number,
-    versionMax: number,
-    clusterVersion: number = foundingVersion,
-  ) =>
-    agreedVersion(
-      { ...someHello, versionMin, versionMax },
-      { clusterVersion: () => clusterVersion },
+  const own = { ...someHello, nodeId: 'own', clientAddress: () => '', state: () => someHello };
+  const problem = (version: number, release?: string): string | undefined =>
+    mismatch(
+      { ...someHello, versionMin: version, versionMax: version, ...(release && { release }) },
+      own,
     );
-  t.equal(agreed(min, max), max);
-  t.equal(agreed(min - 1, min), min, 'the release before');
-  t.equal(agreed(max, max + 1), max, 'the next release');
-  t.equal(agreed(max + 1, max + 2), undefined);
-  t.equal(agreed(0, min - 1), undefined);
-  t.equal(agreed(min, max, max + 1), undefined, 'after an upgrade was finalized');
+  const remedy = `own runs ${packageVersion}; stop all nodes, and start them with the later release`;
+  t.equal(min, max, 'a release speaks one version');
+  t.equal(problem(max, packageVersion), undefined);
+  t.match(problem(min - 1, '0.13.0'), `n runs LogLog 0.13.0, ${remedy}`);
+  t.match(problem(max + 1, '99.0.0'), `n runs LogLog 99.0.0, ${remedy}`);
+  t.match(problem(min - 2), `n runs an earlier release, ${remedy}`);
 });
 
 t.test('headers and chains of a wrong length are rejected', async (t) => {

@@ -9,7 +9,6 @@ import type { PeerMessage } from '../../../server/peers/peer-messages.js';
 import { encodePeerHello, encodePeerMessage } from '../../../server/peers/peer-codec.js';
 import type { WebSocketPeersOptions } from '../../../server/peers/peer-transport.js';
 import { WebSocketPeers } from '../../../server/peers/peer-transport.js';
-import { foundingVersion } from '../../../server/raft/types.js';
 import { until } from '../api/grpc-fixture.js';
 import {
   cluster,
@@ -395,11 +394,11 @@ t.test('closing leaves no socket open and calls no handler', async (t) => {
 t.test('nodes follow a list that changes, and dial back whoever dials them', async (t) => {
   const [a, b] = await startAll(t, ['a', 'b'], () => ({ peers: new Map() }));
   if (a === undefined || b === undefined) throw new Error('two nodes were started');
-  a.transport.follow(new Map([['b', b.transport.address]]), foundingVersion);
+  a.transport.follow(new Map([['b', b.transport.address]]));
   await until(() => a.node.handshakes.has('b') && b.node.up.has('a'));
-  b.transport.follow(new Map([['a', a.transport.address]]), foundingVersion);
+  b.transport.follow(new Map([['a', a.transport.address]]));
   await until(() => b.node.handshakes.has('a') && a.node.up.has('b'));
-  a.transport.follow(new Map(), foundingVersion);
+  a.transport.follow(new Map());
   await until(() => !b.node.up.has('a'));
   t.ok(a.node.up.has('b'), 'b still dials a');
 });

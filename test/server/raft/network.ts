@@ -64,8 +64,6 @@ export class Network {
   wire: Parcel[] = [];
   /** Messages that it is false for are lost, and no link event says so. */
   passes: (parcel: Pick<Parcel, 'from' | 'to' | 'message'>) => boolean = () => true;
-  /** What nodes of an older release speak at most. */
-  readonly versions = new Map<NodeId, number>();
   /** Whether drivers and disks do their work at once. */
   prompt = true;
   readonly #options: NetworkOptions;
@@ -311,7 +309,7 @@ export class Network {
     this.cut(id, peer);
     const incarnation = this.#nextIncarnation();
     const state = { incarnation, process: 0, startTerm: 0, term: 0, durableOffset: 0 };
-    this.step(id, { type: 'handshake', peer, state, version: peerVersions.max });
+    this.step(id, { type: 'handshake', peer, state });
     this.step(id, { type: 'link', peer, incarnation });
   }
 
@@ -370,8 +368,7 @@ export class Network {
   #tell(id: NodeId, peer: NodeId, up: boolean): void {
     const { disk, core } = this.node(peer);
     const state = { ...disk.peerState, committed: committedEnd(core.state.log) };
-    const version = this.versions.get(peer) ?? peerVersions.max;
-    if (up) this.step(id, { type: 'handshake', peer, state, version });
+    if (up) this.step(id, { type: 'handshake', peer, state });
     this.step(id, { type: 'link', peer, incarnation: up ? state.incarnation : null });
   }
 

@@ -1,5 +1,5 @@
 /** One core without a network, for what is easiest to see on its own. */
-import { firstIncarnation, peerVersions } from '../../../server/raft/types.js';
+import { firstIncarnation } from '../../../server/raft/types.js';
 import type {
   Effect,
   Event,
@@ -75,7 +75,7 @@ export function come(raft: ObservedRaft, peer: NodeId, state: Partial<PeerState>
   const defaults = { incarnation, process: processes, startTerm: term, term, durableOffset: 0 };
   const handshake = { ...defaults, ...state };
   return [
-    ...raft.step({ type: 'handshake', peer, state: handshake, version: peerVersions.max }),
+    ...raft.step({ type: 'handshake', peer, state: handshake }),
     ...raft.step({ type: 'link', peer, incarnation: handshake.incarnation }),
   ];
 }

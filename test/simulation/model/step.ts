@@ -1,6 +1,5 @@
 /** What one thing that happens to one node makes of it: the real core, driven as a node drives it. */
 import { Raft } from '../../../server/raft/raft.js';
-import { peerVersions } from '../../../server/raft/types.js';
 import type {
   Effect,
   Event,
@@ -170,7 +169,7 @@ class Step implements Outcome {
 
   #relink(peer: NodeId, state: PeerState): void {
     this.#step({ type: 'link', peer, incarnation: null });
-    this.#step({ type: 'handshake', peer, state, version: peerVersions.max });
+    this.#step({ type: 'handshake', peer, state });
     this.#step({ type: 'link', peer, incarnation: state.incarnation });
   }
 
