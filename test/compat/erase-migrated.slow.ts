@@ -1,39 +1,27 @@
-/** `loglog reclaim --erase` on a directory in which the last release has deleted data. */
+/** `loglog reclaim --erase` on a directory in which 0.12.0 has deleted data. */
 import { join } from 'node:path';
 import t from 'tap';
 import { quiet } from '../../common/logger.js';
 import { open } from '../../index.js';
 import { Shell } from '../cli/shell.js';
 import { collect, textsOf } from '../client/helpers.js';
-import { add } from '../machine/machine-fixture.js';
-import { filesWith, newMarker } from '../support/file-search.js';
-import { temporaryDirectory } from '../support/temporary.js';
-import { buildLastRelease } from './releases.js';
+import { filesWith } from '../support/file-search.js';
+import { unpackFixture } from './stored-cluster-fixtures.js';
+import type { StoredMigration } from './stored-migration.js';
 
-const previous = await buildLastRelease(t);
 const shell = new Shell();
 
-for (const entries of [[], ['old entry']]) {
+for (const [name, entries] of [
+  ['records', []],
+  ['mixed', ['old entry']],
+] as const) {
   t.test(`a default log with ${entries.length} entries between its records`, async (t) => {
-    const directory = join(await temporaryDirectory(t), 'data');
+    const [root, { deleted: text }]: [string, StoredMigration] = await unpackFixture(
+      t,
+      '0.12.0-migration',
+    );
+    const directory = join(root, 'deleted', name);
     const options = { directory, handleSignals: false, logger: quiet };
-    const text = newMarker();
-    const old = await previous.library.open(options);
-    await old.keys.set('kept', 1);
-    for (const entry of entries) await old.client.append(entry);
-    await old.keys.set(text, text);
-    await old.streams.create(text, { content: { text } });
-    await old.keys.delete(text);
-    await old.streams.delete(text);
-    await old.client.logs.create('ledger');
-    await old.client.log('ledger').append('booking');
-    const counter = await previous.library.Machine.open(old.client.log('ledger'), {
-      name: 'counter',
-      apply: add,
-    });
-    await counter.submit('1');
-    await counter.close();
-    await old.close();
     t.not(filesWith(directory, text).length, 0);
 
     await using loglog = await open(options);

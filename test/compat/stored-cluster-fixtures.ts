@@ -8,6 +8,7 @@ import { expectedIn, pack, unpack, vectorsDirectory } from './stored-release.js'
 export type FixtureName =
   | '0.1.0-cluster'
   | '0.12.0-cluster-of-0.1.0'
+  | '0.12.0-migration'
   | '0.12.0-mixed-1-node'
   | '0.12.0-mixed-3-nodes'
   | '0.1.0-sqlite'

@@ -1,4 +1,4 @@
-/** `node dist/test/compat/stored-cluster-main.js [NAME…]`: writes the fixtures of stored-cluster.slow.ts that are missing. */
+/** `node dist/test/compat/stored-cluster-main.js [NAME…]`: writes the fixtures of stored-cluster-fixtures.ts that are missing. */
 import { existsSync } from 'node:fs';
 import type { Test } from 'tap';
 import t from 'tap';
@@ -8,6 +8,7 @@ import { fixtureFile, packFixture } from './stored-cluster-fixtures.js';
 import { storeMixed } from './stored-cluster-mixed.js';
 import { storeSqlite } from './stored-cluster-sqlite.js';
 import { storeUnfinalized } from './stored-cluster-unfinalized.js';
+import { storeMigration } from './stored-migration.js';
 
 const generators: Record<FixtureName, (t: Test, directory: string) => Promise<unknown>> = {
   '0.1.0-cluster': async (t, directory) =>
@@ -18,6 +19,8 @@ const generators: Record<FixtureName, (t: Test, directory: string) => Promise<un
       [await buildRelease(t, '0.1.0'), await buildRelease(t, '0.12.0')],
       directory,
     ),
+  '0.12.0-migration': async (t, directory) =>
+    storeMigration(t, await buildRelease(t, '0.12.0'), directory),
   '0.12.0-mixed-1-node': async (t, directory) =>
     storeMixed(t, await buildRelease(t, '0.12.0'), directory, 1),
   '0.12.0-mixed-3-nodes': async (t, directory) =>
