@@ -6,6 +6,7 @@ import { pathToFileURL } from 'node:url';
 import type { Test } from 'tap';
 import type { Client } from '../../index.js';
 import { allLogs as listedLogs } from '../../proto/logs.js';
+import { machineLogName } from '../../proto/machine-log.js';
 import { untilArchived, untilEvicted } from '../server/archive/archive-processes.js';
 import { Shell } from '../cli/shell.js';
 import { until, untilCommand } from '../support/embedded-cluster.js';
@@ -82,7 +83,7 @@ async function untilPackEvicted(log: Client, write: () => Promise<void>): Promis
   });
 }
 
-/** Writes until the default log, a named log and a shard all have evicted entries. */
+/** Writes until the reserved log, a named log and a shard all have evicted entries. */
 async function fill(shop: Shop, written: Contents, release: Release, { cluster }: Site) {
   const write = (): Promise<void> => shop.write('older', written);
   const { logs } = await shop.client.logs.list(patient);
@@ -90,7 +91,7 @@ async function fill(shop: Shop, written: Contents, release: Release, { cluster }
   const retain = ['logs', 'retain', shard, '--retain-bytes', '128KiB'];
   await loglog(release, ...retain, '--cluster', cluster.addresses.join());
   while (written.commands < 12) await write();
-  for (const name of ['', shard]) await untilPackEvicted(shop.log(name), write);
+  for (const name of [machineLogName, shard]) await untilPackEvicted(shop.log(name), write);
   await untilEvicted(shop.log('orders'));
 }
 

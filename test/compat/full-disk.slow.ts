@@ -10,7 +10,7 @@ import { textOf } from '../streams/simulated-streams.js';
 import { sized } from '../support/sizes.js';
 import { temporaryDirectory } from '../support/temporary.js';
 import { canMount } from '../system/nemesis/namespace.js';
-import { buildLastRelease, current, isAtLeast, lastVersion, versions } from './releases.js';
+import { buildRelease, current, isAtLeast, lastVersion, versions } from './releases.js';
 import type { Jobs } from './stored-embedded.js';
 import { checkEmbedded } from './stored-embedded.js';
 import { expectedIn, unpack } from './stored-release.js';
@@ -25,20 +25,23 @@ async function startOnFullDisk(directory: string, segmentBytesMax: number): Prom
 
 const embedded = versions.filter((version) => isAtLeast(version, '0.3.0'));
 
-for (const version of sized(['0.3.0', lastVersion] as const, embedded))
+/** Only a start that migrates waits before it changes anything, so this release can still open its data. */
+const lastUnmigrated = '0.12.0';
+
+for (const version of sized(['0.3.0', lastUnmigrated, lastVersion] as const, embedded))
   t.test(`the data of ${version} is whole after a start on a full disk`, { skip }, async (t) => {
     const root = await unpack(t, version);
     const directory = join(root, 'embedded');
     t.match(await startOnFullDisk(directory, 256 * 1024), { value: 'the full disk' });
     await checkEmbedded(t, version, directory, await expectedIn<Jobs | null>(root, 'embedded'));
-    if (version !== lastVersion) return;
-    const { library } = await buildLastRelease(t);
+    if (version !== lastUnmigrated) return;
+    const { library } = await buildRelease(t, version);
     const options = { segmentBytesMax: 256 * 1024, handleSignals: false, logger: quiet };
     await using back = await library.open({ ...options, directory: `${directory}-waiting` });
     t.equal(
       await textOf(back.streams.read('orders/good')),
       'first of orders/good, second',
-      'until there is space, the last release opens the data',
+      'until there is space, the earlier release opens the data',
     );
   });
 

@@ -32,12 +32,16 @@ t.test('at the peer handshake, and at the first status of a client', async (t) =
   await cluster.process('n1').stop();
   const args = [...cluster.argumentsOf(cluster.process('n1').plan), '--log-level', 'warn'];
   const node = run(t, current.program, ...args);
-  const refusal = `runs LogLog ${lastVersion} or earlier, n1 runs ${packageVersion}; stop all nodes`;
+  // The node that rejects a connection words the reason.
+  const refusals = {
+    'rejected a node': `n[23] runs LogLog ${lastVersion}, n1 runs ${packageVersion}; stop all nodes`,
+    'no connection to a peer': `n1 runs LogLog ${packageVersion}, n[23] runs ${lastVersion}; stop all nodes`,
+  };
   const linesWith = (message: string): string[] =>
     node.output.split('\n').filter((line) => line.includes(`"msg":"${message}"`));
-  for (const message of ['rejected a node', 'no connection to a peer']) {
+  for (const [message, refusal] of Object.entries(refusals)) {
     await until(`both peers in '${message}'`, () => linesWith(message).length >= 2);
-    for (const line of linesWith(message)) t.match(line, refusal);
+    for (const line of linesWith(message)) t.match(line, new RegExp(refusal));
   }
 });
 
@@ -59,8 +63,8 @@ t.test('at the first stream write of its client, which can still use the log', a
     console.log('closed');`,
   );
   await until('the end of the client', () => client.output.includes('closed'));
-  const refusal = `this client runs LogLog ${lastVersion} or earlier, and the node runs ${packageVersion}; upgrade the client`;
-  t.same(client.output.split('\n'), ['done', `orders: ${refusal}`, refusal, 'closed', '']);
+  const refusal = `this client runs an earlier release, and the node runs ${packageVersion}; upgrade the client`;
+  t.same(client.output.split('\n'), ['done', refusal, refusal, 'closed', '']);
   t.same(await Readable.from(server.streams.read('orders')).toArray(), [], 'nothing is stored');
 });
 

@@ -103,12 +103,7 @@ async function linkLibraries(t: Test, { code }: Snippet, directory: string): Pro
 }
 
 /** A program with such a call must stop at once. Each has a row on the upgrade page. The list is emptied after a release. */
-const removedCalls = [
-  {
-    call: /\.read\(\{[^}]*\bcursor:/,
-    step: /option cursor of read was removed in LogLog 0\.13\.0; move the body of the loop into await client\.consume\(/,
-  },
-];
+const removedCalls: readonly { readonly call: RegExp; readonly step: RegExp }[] = [];
 
 /** Omits the programs that are unchanged in the current guides, which project/package.slow.ts runs. */
 export async function runsGuides(t: Test, { root }: Release): Promise<void> {

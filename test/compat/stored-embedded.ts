@@ -12,7 +12,7 @@ import { addBacklog, backlogOf, nextFence } from '../records/backlog.js';
 import { all } from '../streams/simulated-streams.js';
 import { billing, storeBillingGroup } from './billing-group.js';
 import type { Release, Version } from './releases.js';
-import { isAtLeast, withBullmq } from './releases.js';
+import { isAtLeast, recordsLog, withBullmq } from './releases.js';
 
 const options = { segmentBytesMax: 256 * 1024, handleSignals: false, logger: quiet };
 
@@ -21,8 +21,10 @@ export interface Jobs {
   readonly fence: number;
 }
 
-async function firstOffsetOf({ node }: LogLog): Promise<number> {
-  return (await node?.status())?.firstOffset ?? 0;
+/** The start of the log in which `version` keeps the records of machines. */
+async function firstOffsetOf({ client }: LogLog, version: Version): Promise<number> {
+  const [node] = (await recordsLog(client, version).status()).nodes;
+  return node?.reachable === true ? node.firstOffset : 0;
 }
 
 /** Leaves a group with one parked stream and one pending append, and a schedule. */
@@ -31,13 +33,13 @@ async function storeBackgroundWork({ streams }: LogLog): Promise<void> {
   await (await streams.schedule('report', '@yearly', () => {})).close();
 }
 
-async function reclaim(loglog: LogLog): Promise<void> {
+async function reclaim(loglog: LogLog, version: Version): Promise<void> {
   const { streams } = loglog;
   await until('reclaiming', async () => {
     await streams.create('scratch');
     await streams.append('scratch', Buffer.alloc(2 ** 18));
     await streams.delete('scratch');
-    return (await firstOffsetOf(loglog)) > 0;
+    return (await firstOffsetOf(loglog, version)) > 0;
   });
 }
 
@@ -50,7 +52,7 @@ export async function storeEmbedded(
   {
     await using loglog = await library.open({ ...options, directory });
     await storeBackgroundWork(loglog);
-    if (isAtLeast(name as Version, '0.4.0')) await reclaim(loglog);
+    if (isAtLeast(name as Version, '0.4.0')) await reclaim(loglog, name as Version);
   }
   if (!isAtLeast(name as Version, '0.5.0')) return null;
   const app = await application(t, { ...options, directory }, await withBullmq(release));
@@ -72,7 +74,11 @@ export async function checkEmbedded(
   {
     await using loglog = await open({ ...options, ...threadAtFullSize, directory });
     const { streams } = loglog;
-    t.equal((await firstOffsetOf(loglog)) > 0, isAtLeast(version, '0.4.0'), 'reclaimed history');
+    t.equal(
+      (await firstOffsetOf(loglog, version)) > 0,
+      isAtLeast(version, '0.4.0'),
+      'reclaimed history',
+    );
     await machineLog(loglog.client).end();
     const { reclaims } = spaceIn(await machineLog(loglog.client).status()) ?? {};
     t.equal(reclaims, isAtLeast(version, '0.4.0'), 'older data is reclaimed only on request');

@@ -22,7 +22,7 @@ import { application } from '../records/application.js';
 import { churnUntilReclaimed } from '../records/backlog.js';
 import { all, text, textOf } from '../streams/simulated-streams.js';
 import type { Release, Version } from './releases.js';
-import { exportUrl, withBullmq } from './releases.js';
+import { exportUrl, recordsLog, withBullmq } from './releases.js';
 import { programAt } from './shifted-program.js';
 
 const flags = ['--streams', '127.0.0.1:0', '--segment-bytes', '256KiB'];
@@ -74,7 +74,8 @@ async function lastInLog(client: Client, pattern: RegExp): Promise<string> {
 
 async function write(release: Release, cluster: readonly string[]): Promise<StoredKeys> {
   await using loglog = await release.library.open({ ...options, cluster });
-  const { keys, streams, client } = loglog;
+  const { keys, streams } = loglog;
+  const client = recordsLog(loglog.client, release.name as Version);
   for (const [key, value] of Object.entries(lasting)) await keys.set(key, value);
   await keys.set('expiring', 1, { ttlMs: hourMs });
   await keys.set('deleted', 1);
@@ -99,7 +100,12 @@ export async function storeKeys(t: Test, release: Release, directory: string): P
   const stored = await write(release, cluster.addresses);
   const parts = await withBullmq(release);
   const app = await application(t, { ...options, cluster: cluster.addresses }, parts);
-  await churnUntilReclaimed(app.loglog.client, app.queue('scratch'));
+  const { client } = app.loglog;
+  await churnUntilReclaimed(
+    client,
+    app.queue('scratch'),
+    recordsLog(client, release.name as Version),
+  );
   await app.close();
   await cluster.process('n1').stop();
   await cp(cluster.process('n1').plan.directory, directory, { recursive: true });

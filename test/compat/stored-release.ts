@@ -22,6 +22,7 @@ import { current, isAtLeast, lastVersion, loglog } from './releases.js';
 import { programAt } from './shifted-program.js';
 import type { Contents } from './shop.js';
 import { emptyContents, patient, Shop } from './shop.js';
+import { checkBookmarks, storeBookmarks, storeErased, storeRestored } from './stored-bookmarks.js';
 import { checkEmbedded, storeEmbedded } from './stored-embedded.js';
 import { checkKeys, storeKeys } from './stored-keys.js';
 
@@ -56,6 +57,24 @@ const parts: readonly Part[] = [
     isIn: (version) => isAtLeast(version, '0.9.0'),
     store: storeKeys,
     check: checkKeys,
+  },
+  {
+    name: 'bookmarks',
+    isIn: (version) => isAtLeast(version, '0.13.0'),
+    store: storeBookmarks,
+    check: checkBookmarks,
+  },
+  {
+    name: 'erased',
+    isIn: (version) => isAtLeast(version, '0.13.0'),
+    store: storeErased,
+    check: checkBookmarks,
+  },
+  {
+    name: 'restored',
+    isIn: (version) => isAtLeast(version, '0.13.0'),
+    store: storeRestored,
+    check: checkBookmarks,
   },
 ];
 
