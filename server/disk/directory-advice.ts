@@ -16,7 +16,7 @@ export async function makeDataDirectory(disk: Disk, directory: string): Promise<
     const code = error instanceof DiskError ? error.systemCode : '';
     if (code === 'ENOSPC' || code === 'EDQUOT') {
       // No segment size needs more than the default one.
-      const needed = neededSpace(settingTable.segmentBytesMax.integer.default, 1);
+      const needed = neededSpace(settingTable.segmentBytesMax.integer.default);
       const message = `cannot create data directory ${directory}: ${code}, the disk is full; ${needed}`;
       throw new DiskError(code, message, error);
     }

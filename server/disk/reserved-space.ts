@@ -14,8 +14,11 @@ export function reservedBytes(segmentBytesMax: number): number {
   );
 }
 
-/** Each log needs its reserve and the start of a segment. State machines leave two more reserves for deletions. */
-export function neededSpace(segmentBytesMax: number, logCount: number): string {
-  const bytes = (2 * logCount + 2) * reservedBytes(segmentBytesMax);
+/**
+ * Each log needs its reserve and the start of a segment. State machines leave two more reserves for deletions. The reserved
+ * log counts even before it is open, because keys, streams and jobs cannot be written without it.
+ */
+export function neededSpace(segmentBytesMax: number, openLogs = 1): string {
+  const bytes = (2 * Math.max(2, openLogs) + 2) * reservedBytes(segmentBytesMax);
   return `the node needs at least ${formatSize(bytes)} of free space`;
 }

@@ -199,7 +199,7 @@ function spaceForStart(
     onStalled?.(reason);
     if (reason === null) return;
     logger.warn(
-      { reason: `${reason}; ${neededSpace(segmentBytesMax, 2)}` },
+      { reason: `${reason}; ${neededSpace(segmentBytesMax)}` },
       'disk is full; waiting for space to start',
     );
     // If this fails too, only the operator can free space.

@@ -58,6 +58,6 @@ t.test('a directory that cannot be created names the space too', { skip }, async
     '"$1" "$2" serve --id n1 --cluster-name full --data "$0/data" --listen 127.0.0.1:0';
   const command = ['-rm', 'sh', '-c', script, volume, process.execPath, current.program];
   await t.rejects(promisify(execFile)('unshare', command), {
-    message: /RESOURCE_EXHAUSTED .* the node needs at least 48 MiB of free space/,
+    message: /RESOURCE_EXHAUSTED .* the node needs at least 72 MiB of free space/,
   });
 });
