@@ -104,6 +104,8 @@ async function loadLabel(disk: Disk, directory: string): Promise<ReplicaLabel | 
   } catch (error) {
     // The node writes it again from the catalogue.
     if (error instanceof LogLogError && error.code === 'DATA_CORRUPT') return undefined;
+    // A running node may have removed the replica since the check above.
+    if (error instanceof DiskError && error.systemCode === 'ENOENT') return undefined;
     throw error;
   }
 }
