@@ -15,7 +15,7 @@ t.test('a change repeats the files that can depend on it, and no others', async 
   const root = t.testdir({
     '.gitignore': 'ignored',
     'CHANGELOG.md': '',
-    docs: { 'log.md': '' },
+    docs: { 'README.md': '' },
     cli: { 'main.ts': '' },
     test: {
       cli: {
@@ -23,7 +23,7 @@ t.test('a change repeats the files that can depend on it, and no others', async 
         'computed-main.ts': '',
       },
       embed: {
-        'b.slow.ts': `fork(new URL('main.js', import.meta.url)); read('docs/log.md');`,
+        'b.slow.ts': `fork(new URL('main.js', import.meta.url)); read('docs/README.md');`,
         'main.ts': '',
       },
       project: { 'pack.slow.ts': '' },
@@ -51,7 +51,7 @@ t.test('a change repeats the files that can depend on it, and no others', async 
     ['test/cli/a.slow.ts', 'a', 'pack'],
     ['test/support/child.ts', 'a', 'pack'],
     ['test/embed/main.ts', 'b', 'pack'],
-    ['docs/log.md', 'b', 'pack'],
+    ['docs/README.md', 'b', 'pack'],
     ['test/cli/computed-main.ts', 'a', 'b', 'pack'],
     ['test/vectors/new.json', 'a', 'b', 'pack'],
     ['cli/main.ts', 'a', 'b', 'pack'],
