@@ -53,12 +53,13 @@ export class Journal {
     /** @type {(message: unknown, hasVerdict: boolean) => void} */
     const onFailure = (message, hasVerdict) =>
       this.#add({
-        failure: this.#current.failure ?? String(message ?? 'failed'),
+        failure: this.#current.failure ?? (typeof message === 'string' ? message : 'failed'),
         hasVerdict: hasVerdict || this.#current.hasVerdict,
       });
     // Every failed assertion and every thrown error passes through this method.
     TestBase.prototype.fail = function (...args) {
-      this.currentAssert = this.fail;
+      // Tap reports the location of the caller of this function, unless another assertion has called it.
+      this.currentAssert = Reflect.get(this, 'fail');
       onFailure(args[0], isVerdict(this.currentAssert.name, args[1]));
       return fail.apply(this, args);
     };
