@@ -68,7 +68,7 @@ export interface NodeStatus extends InLineage {
   readonly versions: VersionRange;
   /** The LogLog release that the node runs. */
   readonly version: string;
-  /** The peer protocol version that the log records. The first start of a later release raises that of the default log. */
+  /** The peer protocol version that the log records. The first start of a later release raises it. */
   readonly clusterVersion: number;
   /** The ID of the cluster, or of the named log that this status describes. */
   readonly clusterId: string;

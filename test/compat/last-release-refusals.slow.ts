@@ -1,16 +1,18 @@
 /** The last release and the current code refuse each other, and name both releases and the remedy. */
 import { spawn } from 'node:child_process';
+import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import t from 'tap';
 import { quiet } from '../../common/logger.js';
 import { connect, open } from '../../index.js';
 import { packageVersion } from '../../proto/generated.js';
+import { peerVersions } from '../../server/raft/types.js';
 import { until } from '../support/host-process.js';
 import { ProcessCluster } from '../support/process-cluster.js';
 import { owned } from '../support/processes.js';
 import { temporaryDirectory } from '../support/temporary.js';
 import type { Release } from './releases.js';
-import { buildLastRelease, current, lastVersion, moduleUrl } from './releases.js';
+import { buildLastRelease, current, lastVersion, loglog, moduleUrl } from './releases.js';
 
 const previous = await buildLastRelease(t);
 
@@ -111,6 +113,30 @@ for (const [owner, other] of [
     t.equal((await keys.increment('count')).value, 1, 'the instance keeps working');
     await close();
   });
+
+t.test('in a scheduled backup of the last release, which takes no new write', async (t) => {
+  const root = await temporaryDirectory(t);
+  const [directory, backup] = [join(root, 'data'), join(root, 'backup')];
+  const restored = join(root, 'restored');
+  const options = { directory, handleSignals: false, logger: quiet };
+  const before = await previous.library.open(options);
+  await before.keys.set('written by', 'the last release');
+  await before.close();
+  await loglog(previous, 'backup', backup, '--data', directory);
+
+  await using upgraded = await open({ ...options, listen: '127.0.0.1:0' });
+  await until('the upgrade of the reserved log', async () => {
+    const [node] = (await upgraded.client.log('_machines').status()).nodes;
+    return node?.reachable === true && node.clusterVersion === peerVersions.min;
+  });
+  await upgraded.keys.set('written by', 'this release');
+  const cluster = upgraded.node?.address ?? '';
+  await t.rejects(loglog(previous, 'backup', backup, '--cluster', cluster), /FORMAT_UNKNOWN/);
+
+  await loglog(previous, 'restore', backup, '--data', restored);
+  await using back = await previous.library.open({ ...options, directory: restored });
+  t.equal((await back.keys.get('written by'))?.value, 'the last release');
+});
 
 t.test('on a stopped directory that this release has created', async (t) => {
   const options = { directory: await temporaryDirectory(t), handleSignals: false };

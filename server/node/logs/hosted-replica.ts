@@ -142,6 +142,7 @@ export class HostedReplica {
     if (record !== undefined && this.#mustStop(record)) this.#opening?.abort();
     if (record !== undefined) {
       this.running?.mover.run().catch((error: unknown) => this.#fail(error));
+      this.running?.followUpgrade();
       this.running?.separation.review();
     }
     this.#work ??= this.#step(record)

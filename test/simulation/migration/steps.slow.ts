@@ -4,6 +4,11 @@ import t from 'tap';
 import type { Test } from 'tap';
 import { internal } from '../../../client/internal.js';
 import { KeyValueStore } from '../../../machine/store/key-value-store.js';
+import { rolesPeerVersion } from '../../../proto/versions.js';
+import { loadIdentity, saveIdentity } from '../../../server/identity/identity.js';
+import { storedReplicas } from '../../../server/offline/named-logs.js';
+import { CatalogueReader } from '../../../server/node/logs/catalogue-reader.js';
+import { peerVersions } from '../../../server/raft/types.js';
 import { verifyWholeDirectory } from '../../../server/offline/verify-logs.js';
 import { MemoryStateDisk } from '../../../testing/memory-state-disk.js';
 import type { ClusterOptions } from '../../../testing/simulated-cluster.js';
@@ -50,6 +55,33 @@ async function first<Item>(items: AsyncIterable<Item>): Promise<Item> {
 
 const hasCopy = ({ disk }: { disk: { files(): { path: string }[] } }): boolean =>
   disk.files().some(({ path }) => /\/logs\/.*\.segment$/.test(path));
+
+t.test('a named log records the new version only after the default log', async (t) => {
+  const site = await running(t, {});
+  const { admin, cluster } = site;
+  await site.run(admin.logs.create('alone', { nodes: ['n1'] }));
+  await site.run(admin.log('alone').append('entry'));
+  const node = cluster.node('n1');
+  node.kill();
+  const [{ location } = assert.fail()] = await site.run(storedReplicas(node.disk, directory));
+  const identity = (await site.run(loadIdentity(node.disk, location))) ?? assert.fail();
+  await site.run(
+    saveIdentity(node.disk, location, { ...identity, bootstrapVersion: rolesPeerVersion }),
+  );
+  // This is what a node sees while it is the only one with the new release.
+  const version = t.intercept(CatalogueReader.prototype, 'version', {
+    get: () => rolesPeerVersion,
+  });
+  site.start([node]);
+  const versionOfLog = async () => {
+    await cluster.clock.pass(5000);
+    const { nodes } = await site.run(admin.log('alone').status());
+    return nodes.map((each) => each.reachable && each.clusterVersion);
+  };
+  t.same(await versionOfLog(), [rolesPeerVersion]);
+  version.restore();
+  t.same(await versionOfLog(), [peerVersions.min]);
+});
 
 t.test('it completes with one voter down, which gets the log when it returns', async (t) => {
   const site = await lastRelease(t, {});
