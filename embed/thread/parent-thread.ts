@@ -7,6 +7,8 @@ import { systemClock } from '../../common/system.js';
 import { noteTermination } from '../../common/termination.js';
 import { exitNotice } from '../../common/thread-exit.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
+import { packageVersion } from '../../proto/generated.js';
+import { compareReleases, describedRelease, oldestRelease } from '../../proto/versions.js';
 import type { Link } from '../link/link.js';
 import { plainError } from '../link/link.js';
 import { portLink } from '../link/port-link.js';
@@ -34,7 +36,11 @@ export function runThread(
 ): void {
   const run = (given: ThreadData['loglogTask']): Scope => {
     const scope = new Scope(systemClock, 'the thread', {});
-    program(given as never, portLink(given.port), scope.signal).catch((error: unknown) =>
+    const start = async (): Promise<void> => {
+      checkParent(given.release);
+      await program(given as never, portLink(given.port), scope.signal);
+    };
+    start().catch((error: unknown) =>
       report({ type: 'stopped', error: plainError(explainMissingModule(asLogLogError(error))) }),
     );
     return scope;
@@ -46,6 +52,13 @@ export function runThread(
     if (request.isTerminating) noteTermination();
     running.abort(new LogLogError('SHUTTING_DOWN', 'the node has stopped'));
   });
+}
+
+/** A node would upgrade the data for a process that it cannot serve, and whose release could then no longer open it. */
+function checkParent(release: string | undefined): void {
+  if (compareReleases(release, oldestRelease) >= 0) return;
+  const message = `this process runs ${describedRelease(release)}, but ${packageVersion} has been installed since it started; stop all processes, and start them with the new release`;
+  throw new LogLogError('PROTOCOL_VERSION', message);
 }
 
 export function report(message: ThreadReport): void {

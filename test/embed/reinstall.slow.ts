@@ -17,6 +17,7 @@ import module from 'node:module';
 import { dirname, join, relative } from 'node:path';
 import type { Test } from 'tap';
 import t from 'tap';
+import { packageVersion } from '../../proto/generated.js';
 import { owned } from '../support/processes.js';
 import { sized } from '../support/sizes.js';
 import { temporaryDirectory } from '../support/temporary.js';
@@ -61,13 +62,15 @@ async function install(t: Test) {
   return { dist, start };
 }
 
-/** The internal names of the bundles differ between releases. */
-async function imitateUpgrade(dist: string) {
+async function rewrite(dist: string, change: (code: string) => string) {
   const names = await readdir(dist, { recursive: true });
-  for (const file of names.filter((name) => name.endsWith('.js')).map((name) => join(dist, name))) {
-    const code = await readFile(file, 'utf8');
-    await writeFile(file, code.replaceAll(/\w\$\d+\b(?=,|\n| as )/g, '$&_next'));
-  }
+  for (const file of names.filter((name) => name.endsWith('.js')).map((name) => join(dist, name)))
+    await writeFile(file, change(await readFile(file, 'utf8')));
+}
+
+/** The internal names of the bundles differ between releases. */
+function imitateUpgrade(dist: string) {
+  return rewrite(dist, (code) => code.replaceAll(/\w\$\d+\b(?=,|\n| as )/g, '$&_next'));
 }
 
 for (const role of ['owner', 'attached'] as const) {
@@ -113,6 +116,19 @@ for (const thread of sized([true], [true, false])) {
     t.equal(await attached.use(), 201);
   });
 }
+
+t.test('a takeover does not start the node of a release that cannot serve it', async (t) => {
+  const { dist, start } = await install(t);
+  const [owner, attached] = [await start(), await start()];
+  cpSync(dist, `${dist}.kept`, { recursive: true });
+  await rewrite(dist, (code) => code.replaceAll(`"${packageVersion}"`, '"99.0.0"'));
+  await owner.kill();
+  await until('the warning', () => attached.errors().includes('cannot take over'));
+  t.match(attached.errors(), `runs LogLog ${packageVersion}, but 99.0.0 has been installed`);
+  await rename(dist, `${dist}.removed`);
+  await rename(`${dist}.kept`, dist);
+  t.equal(await attached.use(), 201);
+});
 
 t.test('the compile cache is cleared once it has more than 2,000 files', async (t) => {
   const { dist, start } = await install(t);
