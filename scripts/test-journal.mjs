@@ -21,14 +21,30 @@ const verdictCodes = new Set(['ERR_ASSERTION', 'DATA_CORRUPT', 'HISTORY_CHANGED'
 
 const skipForTool = /^ *(ok .* # SKIP|1\.\.0 #) .*(is not installed|cannot be reached)/m;
 
+/** @typedef {{ code?: string, cause?: unknown, errors?: unknown[], diff?: string }} Diagnosis An error, or tap's facts about a failure. */
+
 /**
- * The runner cannot tell which values are entries, so it treats every wrong value as a verdict on the data. A slow host
- * causes timeouts, errors and exceeded bounds instead.
+ * The runner cannot tell which values are entries, so it treats every wrong value as a verdict on the data, and so every
+ * call that should have been refused. A slow host causes timeouts, errors and exceeded bounds instead.
  *
- * @type {(assertion: string | undefined, diagnosis: { code?: string } | undefined) => boolean}
+ * @type {(assertion: string, message: unknown, diagnosis: Diagnosis | undefined) => boolean}
  */
-function isVerdict(assertion, diagnosis) {
-  return exactComparisons.has(assertion) || verdictCodes.has(diagnosis?.code);
+function isVerdict(assertion, message, diagnosis) {
+  // Tap loses the name of a concurrent `rejects`. A diff means that the call was refused with another error.
+  const expectsError = /^(rejects|throws)$/.test(assertion) || message === 'expected to reject';
+  if (expectsError && diagnosis?.diff === undefined) return true;
+  return exactComparisons.has(assertion) || hasVerdictCode(diagnosis);
+}
+
+/** @param {unknown} error */
+function hasVerdictCode(error) {
+  /** @type {Set<Diagnosis>} */
+  const errors = new Set([Object(error)]);
+  for (const { code, cause, errors: inner } of errors) {
+    if (verdictCodes.has(code)) return true;
+    for (const each of [cause, inner].flat()) if (each instanceof Object) errors.add(each);
+  }
+  return false;
 }
 
 export class Journal {
@@ -60,9 +76,12 @@ export class Journal {
     TestBase.prototype.fail = function (...args) {
       // Tap reports the location of the caller of this function, unless another assertion has called it.
       this.currentAssert = Reflect.get(this, 'fail');
-      onFailure(args[0], isVerdict(this.currentAssert.name, args[1]));
+      onFailure(args[0], isVerdict(this.currentAssert.name, args[0], args[1]));
       return fail.apply(this, args);
     };
+    process.on('uncaughtExceptionMonitor', (error) =>
+      onFailure(error?.message, hasVerdictCode(error)),
+    );
     root.on('data', (text) => {
       if (skipForTool.test(text)) this.#add({ lacksTool: true });
     });

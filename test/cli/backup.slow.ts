@@ -59,7 +59,7 @@ t.test('a running cluster is backed up, again, and restored with the same offset
   t.ok(sealed.length > 8);
   for (const name of sealed) {
     const original = await readFile(join(cluster.optionsOf('n2').directory, 'log', name));
-    t.ok(original.equals(await readFile(join(backup, 'log', name))), name);
+    t.equal(original.equals(await readFile(join(backup, 'log', name))), true, name);
   }
 
   const command = ['restore', backup, '--data', data, '--id', 'r1', '--cluster-name', 'second'];

@@ -128,7 +128,7 @@ t.test('a directory of another node, cluster or format is rejected', async (t) =
   await createSlots(systemDisk, newer, format, { anything: 'else' });
   const identity = await readFile(join(newer, 'identity'));
   await rejects(t, serve(newer), 1, /^error: FORMAT_UNKNOWN .*99/);
-  t.ok((await readFile(join(newer, 'identity'))).equals(identity), 'and left as it is');
+  t.equal((await readFile(join(newer, 'identity'))).equals(identity), true, 'and left as it is');
 });
 
 t.test('a cluster of one node does not grow because --peers is longer, and says so', async (t) => {

@@ -32,19 +32,25 @@ t.test('a file that fails runs once more, and is listed if it passes', async (t)
   const { files, pathOf, linesOf, counts } = loggingTests(t, {
     late: once(`throw new Error('gave up waiting')`),
     bound: once(`t.ok(false, 'within its bound')`),
+    refused: once(`await t.rejects(Promise.reject({ code: 'DEADLINE' }), { code: 'CLOSED' })`),
     killed: once(`process.kill(process.pid, 'SIGKILL')`),
     passing,
   });
   const args = ['--quick', `--retry=${pathOf('list')}`, ...files];
   const { status, stdout } = await start(t, 'slow', args).ended;
   t.equal(status, 0);
-  t.same(counts(), { late: 2, bound: 2, killed: 2, passing: 1 });
-  t.same(linesOf('runs').slice(4), ['late', 'bound', 'killed'], 'after all first attempts');
+  t.same(counts(), { late: 2, bound: 2, refused: 2, killed: 2, passing: 1 });
+  t.same(
+    linesOf('runs').slice(5),
+    ['late', 'bound', 'refused', 'killed'],
+    'after all first attempts',
+  );
   t.same(
     linesOf('list').map((line) => basename(line)),
     [
       'late.mjs  # gave up waiting',
       'bound.mjs  # within its bound',
+      'refused.mjs  # expected to reject',
       'killed.mjs  # its process failed or timed out',
     ],
   );
@@ -58,21 +64,19 @@ t.test('a verdict on the data is final, and so is a second failure', async (t) =
     equal: once(`t.ok(false); t.equal(1, 2); t.ok(false)`),
     asserted: once(`assert.fail('not linearizable')`),
     corrupt: once(`throw Object.assign(new Error('damaged'), { code: 'DATA_CORRUPT' })`),
+    accepted: once(
+      `await t.rejects(Promise.resolve(), { code: 'CONDITION_FAILED' }, 'a stale write')`,
+    ),
+    wrapped: once(`throw new Error('in round 1', { cause: new assert.AssertionError({}) })`),
+    uncaught: once(`await new Promise(() => setTimeout(() => assert.equal(1, 2)))`),
     crashed: once(`t.same([], [1]); process.kill(process.pid, 'SIGKILL')`),
   };
   const broken = `t.test('fails', async (t) => t.fail());`;
   const { files, pathOf, linesOf, counts } = loggingTests(t, { ...verdicts, broken });
   const args = ['--quick', `--retry=${pathOf('list')}`, ...files];
   t.equal((await start(t, 'slow', args).ended).status, 1);
-  t.same(counts(), {
-    same: 1,
-    strict: 1,
-    equal: 1,
-    asserted: 1,
-    corrupt: 1,
-    crashed: 1,
-    broken: 2,
-  });
+  const single = Object.fromEntries(Object.keys(verdicts).map((name) => [name, 1]));
+  t.same(counts(), { ...single, broken: 2 });
   t.same(linesOf('list'), []);
 });
 

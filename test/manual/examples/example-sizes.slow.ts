@@ -67,7 +67,7 @@ t.test('key-value: a large binary value is returned unchanged', async (t) => {
   const body = Buffer.alloc(10 * 2 ** 20, 'efbbbf00ffd80a', 'hex');
   t.equal((await fetch(url, { method: 'PUT', body })).status, 204);
   t.equal((await fetch(url, { method: 'PUT', body: Buffer.alloc(body.length + 1) })).status, 413);
-  t.ok(body.equals(Buffer.from(await (await fetch(url)).arrayBuffer())));
+  t.equal(body.equals(Buffer.from(await (await fetch(url)).arrayBuffer())), true);
 });
 
 t.test(

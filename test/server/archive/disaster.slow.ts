@@ -100,7 +100,7 @@ t.test(
       await site.run(`${restore} --data n1/data`),
     ) as Restored;
     proxy.heal();
-    t.ok(endOffset >= archivedOffset, 'no more than the reported lag is lost');
+    t.equal(endOffset >= archivedOffset, true, 'no more than the reported lag is lost');
     t.ok(localOffset > 0, 'old segments stay in the archive');
     const reports = (await site.run(`loglog verify ${archiveUrl} --json`)).trim().split('\n');
     t.same(

@@ -91,7 +91,7 @@ t.test('S3', { skip: withoutSeaweed }, async (t) => {
     proxy.failNext('unavailable', 'lostReply');
     await store.put('large', parts);
     proxy.failNext('cutReply', 'lostReply');
-    t.ok((await store.get('large'))?.equals(Buffer.concat(parts)));
+    t.equal((await store.get('large'))?.equals(Buffer.concat(parts)), true);
   });
 
   await t.test('a copy counts only with an ETag', async (t) => {
@@ -203,7 +203,7 @@ t.test('S3', { skip: withoutSeaweed }, async (t) => {
     link.onForwarded = () => clock.advance(10_000);
     const timed = await S3Store.open(location, s3Variables(`http://${link.address}`), clock);
     t.teardown(() => timed.close());
-    t.ok((await timed.get('slow'))?.equals(object));
+    t.equal((await timed.get('slow'))?.equals(object), true);
     t.ok(clock.monotonicMs() > 15 * 60_000);
   });
 

@@ -42,7 +42,10 @@ t.test('pages are correct while memory is reused, and do not change afterwards',
   }
   t.equal(wrong, 0);
   t.ok(given.length > 100, `${given.length} pages`);
-  t.ok(given.every(({ page, expected }) => page.equals(expected)));
+  t.equal(
+    given.every(({ page, expected }) => page.equals(expected)),
+    true,
+  );
   t.end();
 });
 
@@ -58,7 +61,7 @@ t.test('a truncation before everything in memory starts afresh', (t) => {
   if (first === undefined) throw new Error('there is one');
   recent.append(first, 0);
   const page = recent.pageFrom(first.header.offset, 1, batches.endOffset);
-  t.ok(page?.bytes.equals(bytesOf([first])));
+  t.equal(page?.bytes.equals(bytesOf([first])), true);
   t.equal(recent.batchAt(first.header.offset - 1), undefined);
   t.end();
 });
@@ -73,8 +76,8 @@ t.test('a truncation leaves the bytes of a write in flight as they were', (t) =>
   batches.truncate(cutAt);
   recent.truncate(cutAt);
   for (const batch of batches.many(20, entryBytesMax)) recent.append(batch, 0);
-  t.ok(Buffer.concat(inFlight).equals(before));
-  t.ok(Buffer.concat(recent.viewsOf(0, batches.endOffset)).equals(batches.bytes));
+  t.equal(Buffer.concat(inFlight).equals(before), true);
+  t.equal(Buffer.concat(recent.viewsOf(0, batches.endOffset)).equals(batches.bytes), true);
   t.end();
 });
 

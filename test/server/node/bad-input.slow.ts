@@ -193,7 +193,7 @@ t.test('directories and options that do not fit', async (t) => {
   flipIn(0);
   await writeFile(identity, flipped);
   t.equal(await start({}), 'none', 'a flipped bit in one copy of the identity');
-  t.ok((await readFile(identity)).equals(good), 'which is repaired');
+  t.equal((await readFile(identity)).equals(good), true, 'which is repaired');
   flipIn(good.length / 2);
   await writeFile(identity, flipped);
   t.equal(await start({}), 'DATA_CORRUPT', 'flipped bits in both');

@@ -115,7 +115,7 @@ for (const [name, { thread, open }] of Object.entries(transports)) {
       const largest = Buffer.alloc(entryBytesMax, 'largest');
       const { offset } = await client.append(largest);
       for await (const { data } of client.read({ from: offset, limit: 1 })) {
-        t.ok(data.equals(largest));
+        t.equal(data.equals(largest), true);
       }
       const error = await failure(client.append(Buffer.alloc(entryBytesMax + 1)));
       t.equal(error.code, 'ENTRY_TOO_LARGE');

@@ -46,7 +46,7 @@ t.test('a node stays below 1 GiB and serves others while clients read nothing', 
   await greedy;
   // The peak includes the cancellation of their calls, which this read has to wait for.
   for await (const { data } of client.read()) {
-    t.ok(data.equals(entry));
+    t.equal(data.equals(entry), true);
     break;
   }
   const highest = await highestResidentBytes(cluster);

@@ -43,7 +43,7 @@ t.test('binary data arrives as it was at the call', async (t) => {
   bytes.fill(0);
   await client.received('e');
   t.strictSame(client.values('e'), [{ nested: [Buffer.of(1, 2)], text: '\u00000,1' }]);
-  t.ok(large.equals(client.events[0]?.[2] as Buffer));
+  t.equal(large.equals(client.events[0]?.[2] as Buffer), true);
 });
 
 t.test('a broadcast collects the acknowledgements of all servers', async (t) => {
