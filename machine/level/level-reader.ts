@@ -230,7 +230,7 @@ function runsOf(tables: readonly Table[]): Table[][] {
   const byFirstEntry = (a: Table, b: Table): number =>
     (a.first === b.first ? a.sequence > b.sequence : a.first < b.first) ? -1 : 1;
   return [
-    ...overlapping.sort((a, b) => b.number - a.number).map((table) => [table]),
+    ...overlapping.map((table) => [table]),
     ...sorted.map((level) => level.sort(byFirstEntry)),
   ];
 }
