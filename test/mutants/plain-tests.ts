@@ -11,6 +11,9 @@ const files = JSON.parse(process.env['LOGLOG_TESTS'] ?? '') as readonly string[]
 // A file may ask for concurrent tests. They would still be running when the next file blocks the event loop, and time out.
 Object.defineProperty(t, 'jobs', { get: () => 1, set() {} });
 
+// The timeout that one file sets would expire during a later one, and count as a catch.
+Object.defineProperty(t, 'setTimeout', { value() {} });
+
 // Once the root has a teardown, tap ends it during any slow import, and then ignores the remaining files with status 0.
 const teardowns: (() => unknown)[] = [];
 for (const name of ['teardown', 'after'])

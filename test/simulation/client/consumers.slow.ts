@@ -21,8 +21,6 @@ import { SimulatedCluster } from '../../../testing/simulated-cluster.js';
 import { ConsumerReplica, cursor } from '../../client/consumer-replica.js';
 import { seeds } from '../../support/seeds.js';
 
-t.setTimeout(3_600_000);
-
 /** A command of an operator or a rewind. Its batch, if it has one, lies after `logEnd`, and has this offset. */
 interface Command {
   readonly offset: number | undefined;

@@ -86,8 +86,6 @@ async function inject(
   if (!node.isRunning) await cluster.clock.run(node.start());
 }
 
-t.setTimeout(300_000);
-
 for (const seed of sized([1, 5], [1, 2, 3, 4, 5, 6, 7, 8])) {
   const size = seed <= 4 ? 3 : 5;
   t.test(`appends are exact and do not stall on ${size} nodes, seed ${seed}`, async (t) => {
