@@ -7,6 +7,7 @@ const alone = [
   'embed/idle-threads.test',
   'server/api/flow-control.test',
   'server/observe/tracing.test',
+  'simulation/log/recent.slow',
   'simulation/log/segment-memory.slow',
 ];
 

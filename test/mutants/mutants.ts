@@ -113,6 +113,7 @@ export const areas: readonly Area[] = [
       'server/identity/claim.test.js',
       'client/two-clusters.test.js',
       'server/node/recorded-peers.test.js',
+      'server/peers/recorded-addresses.test.js',
       'server/archive/local-volume.test.js',
       'server/logs/disasters.test.js',
       'server/node/restored-member.slow.js',

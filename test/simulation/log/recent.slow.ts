@@ -1,7 +1,7 @@
 import t from 'tap';
 import { batchEnd } from '../../../proto/batch.js';
 import { Recent } from '../../../server/log/recent.js';
-import { Batches, bytesOf } from './log-fixture.js';
+import { Batches, bytesOf } from '../../server/log/log-fixture.js';
 import { seededRandom } from '../../../testing/seeded-random.js';
 
 /** Slabs are smaller than that, and some batches larger than a slab. */
