@@ -2,21 +2,23 @@
 import { lstatSync, realpathSync } from 'node:fs';
 import { realpath } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
+import { creationMode } from './creation-mode.js';
 import { mkdir } from './file-calls.js';
 import { assignOwner } from './file-owner.js';
 import { systemCodeOf } from './system-codes.js';
 
 /** Like a recursive `mkdir`, which would report ENOENT for EDQUOT. Returns the first directory that is new. */
 export async function makeDirectories(path: string): Promise<string | undefined> {
+  const mode = await creationMode(path, 0o777);
   try {
-    const first = await mkdir(path, { recursive: true });
+    const first = await mkdir(path, { recursive: true, mode });
     if (first !== undefined) assignOwners(resolve(first), resolve(path));
     return first;
   } catch (error) {
     if (systemCodeOf(error) !== 'ENOENT' || dirname(path) === path) throw error;
   }
   const first = await makeDirectories(dirname(path));
-  await mkdir(path);
+  await mkdir(path, { mode });
   assignOwner(path);
   return first ?? path;
 }

@@ -31,7 +31,7 @@ export function readdir(path: string): Promise<string[]> {
 
 export function mkdir(
   path: string,
-  options: { readonly recursive?: boolean } = {},
+  options: { readonly recursive?: boolean; readonly mode?: number } = {},
 ): Promise<string | undefined> {
   return runFileOperation({
     pooled: () => pooled.mkdir(path, options),

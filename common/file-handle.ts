@@ -12,6 +12,7 @@
 import * as fs from 'node:fs';
 import { open } from 'node:fs/promises';
 import { promisify } from 'node:util';
+import { creationMode } from './creation-mode.js';
 import { assignOwner } from './file-owner.js';
 import type { FileOperation } from './thread-pool.js';
 import { avoidsBusyPool, runFileOperation, runWrite } from './thread-pool.js';
@@ -30,23 +31,32 @@ export interface FileHandle {
 }
 
 export async function openHandle(path: string, flags: string | number): Promise<FileHandle> {
-  const handle = await (avoidsBusyPool() ? openDescriptor(path, flags) : openPooled(path, flags));
   const creates =
     typeof flags === 'string' ? !flags.startsWith('r') : (flags & fs.constants.O_CREAT) !== 0;
+  const mode = creates ? await creationMode(path, 0o666) : undefined;
+  const handle = await (avoidsBusyPool() ? openDescriptor : openPooled)(path, flags, mode);
   if (creates) assignOwner(path);
   return handle;
 }
 
-async function openPooled(path: string, flags: string | number): Promise<FileHandle> {
-  const handle: FileHandle = await open(path, flags);
+async function openPooled(
+  path: string,
+  flags: string | number,
+  mode?: number,
+): Promise<FileHandle> {
+  const handle: FileHandle = await open(path, flags, mode);
   // The class of Node.js's handles is not exported. Unlike Yarn's, they emit events, but on Node.js 20 they are no EventEmitter.
   return Reflect.has(handle, 'once') ? handle : new Descriptor(handle.fd, () => handle.close());
 }
 
-async function openDescriptor(path: string, flags: string | number): Promise<FileHandle> {
+async function openDescriptor(
+  path: string,
+  flags: string | number,
+  mode?: number,
+): Promise<FileHandle> {
   const fd = await runFileOperation({
-    pooled: () => promisify(fs.open)(path, flags),
-    direct: () => fs.openSync(path, flags),
+    pooled: () => promisify(fs.open)(path, flags, mode),
+    direct: () => fs.openSync(path, flags, mode),
   });
   return new Descriptor(fd, () =>
     runFileOperation({ pooled: () => promisify(fs.close)(fd), direct: () => fs.closeSync(fd) }),

@@ -1,7 +1,7 @@
 /** Chooses the store of `Streams.open`, and assembles the service behind it. */
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { ignoreFileName } from '../common/ignore-file.js';
+import { isPlaceholder } from '../common/ignore-file.js';
 import { createStoreDirectory } from '../common/private-directory.js';
 import { guardedPath } from '../common/directory-guard.js';
 import { checkOptions } from '../common/option-types.js';
@@ -119,7 +119,7 @@ async function openWith(
 async function createEmpty(directory: string): Promise<boolean> {
   await createStoreDirectory(guardedPath(directory)).catch(() => undefined);
   return readdir(directory).then(
-    (names) => names.every((name) => name === ignoreFileName),
+    (names) => names.every(isPlaceholder),
     (error: unknown) => systemCodeOf(error) === 'ENOENT',
   );
 }

@@ -3,6 +3,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { Command } from 'commander';
 import { dataDirectoryAbove } from '../../common/directories.js';
+import { createPrivateDirectory } from '../../common/private-directory.js';
 import { formatSize } from '../../common/wording.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { BackupOutcome, BackupSelection, ClusterSource } from '../../server/index.js';
@@ -110,6 +111,7 @@ async function prepareLocation(
 ): Promise<void> {
   const directories = log === undefined ? [backup] : [logLocation(backup, log), backup];
   const manifest = directories.map((each) => join(each, 'backup')).find(existsSync);
+  if (manifest !== undefined) await createPrivateDirectory(backup);
   await keepPrivate(manifest ?? data, backup);
   if (data === undefined) return;
   if (manifest !== undefined && (await isWorldReadable(manifest)) && !(await isWorldReadable(data)))

@@ -10,7 +10,7 @@
  */
 import { join } from 'node:path';
 import type { Clock, RandomSource } from '../../common/clock.js';
-import { ignoreFileName } from '../../common/ignore-file.js';
+import { isPlaceholder } from '../../common/ignore-file.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { Disk } from '../disk/disk.js';
 import { DiskSpace } from '../disk/disk-space.js';
@@ -382,12 +382,11 @@ export async function checkEmpty(
   known: ReadonlySet<string>,
 ): Promise<void> {
   const names = await disk.list(directory);
-  // A new ext4 file system has a directory lost+found.
   const stranger = names.find(
     (name) =>
       !known.has(name) &&
-      name !== ignoreFileName &&
-      !/^lock\.(sibling|[0-9a-f]{16})$|^(socket|disk-id)$|\.unfinished$|^lost\+found$/.test(name),
+      !isPlaceholder(name) &&
+      !/^lock\.(sibling|[0-9a-f]{16})$|^(socket|disk-id)$|\.unfinished$/.test(name),
   );
   if (stranger === undefined) return;
   if (

@@ -34,7 +34,7 @@ async function loglog(line: string): Promise<string> {
   return stderr;
 }
 
-// The operator has prepared these for other users.
+// The operator has prepared these for a group.
 for (const name of ['shop', 'nightly']) await mkdir(join(root, name));
 const [shop] = await Promise.all([start('shop'), start('blog')]);
 
@@ -69,8 +69,7 @@ t.test('a run keeps the lock while it copies the named logs', async (t) => {
 });
 
 t.test('the copies of a private directory are private', async (t) => {
-  t.equal(await modeOf('nightly'), 0o755);
-  await chmod(join(root, 'shop'), 0o750);
+  t.equal(await modeOf('nightly'), 0o750);
   await loglog('backup copies/private --data shop');
   t.equal(await modeOf('copies/private'), 0o700);
   t.equal(await modeOf('copies/private/log'), 0o750);
@@ -82,8 +81,9 @@ t.test('a restored copy adds no named log to the backup of the original', async 
   await start('staging');
   await t.rejects(loglog('backup nightly --data staging'), /is another copy of that cluster/);
   await shop.client.logs.create('later');
+  execFileSync('chmod', ['-R', 'a+rX', join(root, 'nightly')]);
   t.match(await loglog('backup nightly --data shop'), 'nightly is readable by all users');
-  t.equal(await modeOf('nightly'), 0o755, 'an existing directory keeps its mode');
+  t.equal(await modeOf('nightly'), 0o755, 'a shared backup keeps its mode');
   t.same(await list('nightly/logs'), ['later', 'shop']);
 });
 

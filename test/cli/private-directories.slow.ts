@@ -1,7 +1,7 @@
 /** Other users cannot enter a new top directory, and Git ignores it. */
 import { execFileSync, spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { mkdir, readdir, stat } from 'node:fs/promises';
+import { mkdir, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { Test } from 'tap';
@@ -75,19 +75,31 @@ t.test('the directories of an application, and all their copies', async (t) => {
   await t.resolves(loglog('verify one-log'));
 });
 
-t.test('existing directories keep their mode, and what is inside them stays shared', async (t) => {
-  for (const name of ['shared', 'shared-archive']) await mkdir(at(name), { mode: 0o750 });
+t.test('existing directories keep their group, and what is inside them stays shared', async (t) => {
+  for (const name of ['shared', 'shared-archive']) await mkdir(at(name), { mode: 0o755 });
   await runApplication('shared', 'shared-archive', 'shared/sum');
   for (const path of ['shared', 'shared-archive']) {
     t.equal(await modeOf(path), 0o750);
-    const names = await readdir(at(path), { recursive: true });
-    t.same(
-      names.filter((name) => name.endsWith('.gitignore')),
-      [],
-    );
+    t.equal(git('status', '--porcelain', '--', path), '', path);
   }
   for (const path of ['shared/jobs', 'shared/sum', 'shared/logs', 'shared-archive/logs/orders'])
     t.equal(await modeOf(path), 0o755, path);
+});
+
+t.test('destinations that were created beforehand', async (t) => {
+  const paths = ['made-backup', 'made-restored', 'made-certs'];
+  for (const path of paths) {
+    await mkdir(at(path));
+    await writeFile(at(`${path}/.gitkeep`), '');
+  }
+  await loglog('backup made-backup --data shared');
+  await loglog('verify made-backup');
+  await loglog('restore made-backup --data made-restored');
+  await loglog('certs ca test --directory made-certs');
+  for (const path of paths) {
+    t.equal(await modeOf(path), 0o750, path);
+    t.equal(git('status', '--porcelain', '--', path), '', path);
+  }
 });
 
 t.test('the directories of dev, and of the serve that it runs', async (t) => {

@@ -38,6 +38,8 @@ export class FileStore implements ObjectStore {
       this.#call('list', prefix, signal, () => this.#checkDirectory('list', prefix)),
   };
   readonly #root: string;
+  /** Whether the root has been protected. An earlier release may have left it open to other users. */
+  #isRootPrivate = false;
   /**
    * One read and one write run at a time. A call to a hung mount occupies one of the four threads
    * that also write the log, even after its timeout.
@@ -116,8 +118,8 @@ export class FileStore implements ObjectStore {
     const unfinished = join(this.#root, unfinishedPrefix + randomUUID());
     const path = join(this.#root, name);
     const lineage = ObjectNames.of(name);
-    if (lineage === undefined) await this.#createRoot();
-    else await this.#checkDirectory('put', lineage.prefix);
+    if (lineage !== undefined) await this.#checkDirectory('put', lineage.prefix);
+    if (lineage === undefined || !this.#isRootPrivate) await this.#createRoot();
     await removeAbandoned(this.#root);
     try {
       await attempt(`write ${unfinished}`, write(unfinished));
@@ -135,6 +137,7 @@ export class FileStore implements ObjectStore {
   async #createRoot(): Promise<void> {
     if (await isInArchive(this.#root)) await disk.makeDirectory(this.#root);
     else await disk.makeDirectory(this.#root, 'private');
+    this.#isRootPrivate = true;
   }
 
   async #checkDirectory(operation: StoreOperation, prefix: string): Promise<void> {
