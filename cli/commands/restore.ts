@@ -106,6 +106,7 @@ async function restore(source: string, options: RestoreCommandOptions): Promise<
     onFailure: (failure) => failures.add(failure.log, failure.error),
   };
   if (log !== undefined) {
+    await (await import('../../embed/directory/stopped.js')).checkCurrent(request.data);
     await restoreNamedLog(sourceEnvironment, request, log, {
       ...observer,
       onRestored: (stored, result) => reportLog(options, request, stored, result),

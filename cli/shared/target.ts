@@ -6,7 +6,7 @@ import { connect } from '../../client/connect.js';
 import { printable } from '../../common/printable.js';
 import type { DirectoryClient } from '../../embed/directory/connect.js';
 import type { Client } from '../../index.js';
-import { LogLogError } from '../../proto/errors.js';
+import { asLogLogError, LogLogError } from '../../proto/errors.js';
 import type { IdentityOptions } from './identity-options.js';
 import { identityOf } from './identity-options.js';
 import { RefusalWatch } from './refusal.js';
@@ -87,6 +87,7 @@ async function attachTo(
   if (variableData !== undefined) setNamedTarget({ data: directory, cluster: [] });
   const { absenceIn, connectToDirectory, openDirectory } =
     await import('../../embed/directory/connect.js');
+  let refusal: unknown;
   try {
     if (opensStopped && existsSync(join(directory, 'identity'))) {
       const attached = await openDirectory(directory, {
@@ -101,10 +102,15 @@ async function attachTo(
   } catch (error) {
     // The timeout is spent waiting for the application instead, as for a member of a larger cluster.
     if (timeout === undefined || performance.now() >= timeout) throw error;
+    if (asLogLogError(error).code === 'FORMAT_UNKNOWN') refusal = error;
   }
   const absence = timeout === undefined ? await absenceIn(directory) : undefined;
   if (absence === undefined) {
-    const attached = await connectToDirectory(directory, timeout ?? callTimeoutMs);
+    const attached = await connectToDirectory(directory, timeout ?? callTimeoutMs).catch(
+      (error: unknown) => {
+        throw asLogLogError(error).code === 'UNAVAILABLE' ? (refusal ?? error) : error;
+      },
+    );
     if (needsApplication) await untilApplication(attached, timeout ?? 0);
     return { client: attached.client, attached };
   }

@@ -116,11 +116,13 @@ export async function openDirectory(
   directory: string,
   { timeoutMs, openTimeoutMs, isAbsent }: Opening,
 ): Promise<DirectoryClient> {
-  const { checkOpenable, contendAsCommand, isOwnedByCommand } = await import('./stopped.js');
+  const { checkCurrent, checkOpenable, contendAsCommand, isOwnedByCommand } =
+    await import('./stopped.js');
   const isStopped =
     isAbsent || (await absenceIn(directory)) !== undefined || (await isOwnedByCommand(directory));
   if (!isStopped) return connectToDirectory(directory, timeoutMs);
   await checkOpenable(directory);
+  await checkCurrent(directory);
   try {
     return await connectToDirectory(directory, openTimeoutMs, contendAsCommand);
   } catch (error) {

@@ -38,6 +38,15 @@ export async function checkOpenable(directory: string): Promise<void> {
   throw new LogLogError('PERMISSION_DENIED', message);
 }
 
+/** Running the node would upgrade the data, and lock out an application of an earlier release. Throws FORMAT_UNKNOWN. */
+export async function checkCurrent(directory: string): Promise<void> {
+  const { systemDisk } = await import('../../server/disk/system-disk.js');
+  const { needsUpgrade } = await import('../../server/offline/stored-version.js');
+  if (!(await needsUpgrade(systemDisk, directory))) return;
+  const message = `data directory ${directory} has the data of an earlier release, and only its application may upgrade it; run the command with the application's release, or take a backup and start the application with LogLog ${packageVersion} first`;
+  throw new LogLogError('FORMAT_UNKNOWN', message);
+}
+
 /** The options that a previous owner had belong to the application. */
 export function contendAsCommand(given: Plan): Contender {
   const plan: Plan = { ...given, options: {}, isCommand: true };

@@ -81,21 +81,34 @@ async function readLog(disk: Disk, directory: string): Promise<StoppedLog | unde
   if (identity === undefined) return undefined;
   if ((await pendingInstall(disk, directory)) !== undefined) return undefined;
   if ((await TruncationRecord.peek(disk, directory)) !== null) return undefined;
-  const base =
-    (await loadBase(disk, directory)) ?? LogState.empty(genesisChain(identity.clusterId));
-  const localOffset = base.endOffset;
-  const checkpoint = await loadCheckpoint(disk, directory);
-  const state =
-    checkpoint && checkpoint.offset > localOffset ? LogState.fromJson(checkpoint.value) : base;
-  const log = { directory, identity, localOffset, state };
+  const log = await checkpointedLog(disk, directory, identity);
+  const { localOffset, state } = log;
   await advanceToEnd(disk, log);
   const { voters = identity.members, previousVoters = [] } = state.memberships.at(-1) ?? {};
   const isOnlyVoter = [...voters, ...previousVoters].every((id) => id === identity.nodeId);
   return isOnlyVoter && state.endOffset > localOffset ? log : undefined;
 }
 
+/** The log as of its last checkpoint. */
+export async function checkpointedLog(
+  disk: Disk,
+  directory: string,
+  identity: Identity,
+): Promise<StoppedLog> {
+  const base =
+    (await loadBase(disk, directory)) ?? LogState.empty(genesisChain(identity.clusterId));
+  const localOffset = base.endOffset;
+  const checkpoint = await loadCheckpoint(disk, directory);
+  const state =
+    checkpoint && checkpoint.offset > localOffset ? LogState.fromJson(checkpoint.value) : base;
+  return { directory, identity, localOffset, state };
+}
+
 /** Applies the batches after the checkpoint. As in log/recovery.ts, only a torn write may end the log early. */
-async function advanceToEnd(disk: Disk, { directory, identity, state }: StoppedLog): Promise<void> {
+export async function advanceToEnd(
+  disk: Disk,
+  { directory, identity, state }: StoppedLog,
+): Promise<void> {
   const segments = segmentsIn(directory);
   const durableEnd = await durableEndOf(disk, directory, identity.clusterId);
   const lastSegment = (await lastSegmentOf(disk, directory)) ?? -1;
