@@ -42,6 +42,8 @@ t.test('open creates nothing, and the remedies work', async (t) => {
   for (const [variables, remedy] of [
     [{ LOGLOG_CLUSTER: address, LOGLOG_ID: 'web' }, 'unset LOGLOG_ID'],
     [{ LOGLOG_TOKEN: 'classified' }, 'set LOGLOG_CLUSTER'],
+    [{ LOGLOG_CLUSTER: address, LOGLOG_ID: 'web', LOGLOG_DATA: 'a' }, 'unset LOGLOG_ID'],
+    [{ LOGLOG_CLUSTER: '', LOGLOG_TOKEN: 'classified', LOGLOG_DATA: 'a' }, 'set LOGLOG_CLUSTER'],
     [{ LOGLOG_CLUSTERS: 'classified' }, 'did you mean LOGLOG_CLUSTER'],
     [{ NODE_ENV: 'production' }, 'set LOGLOG_DATA'],
     [{ LOGLOG_RETAIN_AGE: '7' }, 'as in 7d'],
@@ -54,6 +56,8 @@ t.test('open creates nothing, and the remedies work', async (t) => {
   const production = { NODE_ENV: 'production' };
   for (const [variables, expected] of [
     [{ ...production, LOGLOG_CLUSTER: address }, '0 client\n'],
+    [{ ...production, LOGLOG_CLUSTER: address, LOGLOG_DATA: 'a' }, '0 client\n'],
+    [{ ...production, LOGLOG_DATA: 'loglog-data' }, '0 node\n'],
     [{ ...production, LOGLOG_DATA: 'loglog-data', LOGLOG_TOKEN: 't' }, '0 node\n'],
     [production, '0 node\n'],
   ] as const)
@@ -77,6 +81,8 @@ t.test('commands refuse a misspelled variable and an age without a unit', async 
   for (const [words, variables, expected] of [
     [serve, { LOGLOG_ACCESS_FILE: 'a' }, 'did you mean LOGLOG_ACCESS'],
     [`${serve} --check`, { LOGLOG_ACCESS_FILE: 'a' }, 'did you mean LOGLOG_ACCESS'],
+    [serve, cluster, 'LOGLOG_CLUSTER is set for a client'],
+    [`${serve} --check`, { LOGLOG_TOKEN: 't' }, 'a token .* is set for a client'],
     ['end', { LOGLOG_CLUSTERS: address }, 'did you mean LOGLOG_CLUSTER'],
     ['keys list', { LOGLOG_DATA_DIR: 'a' }, 'did you mean LOGLOG_DATA'],
     ['end', { ...cluster, LOGLOG_TOKN: 'a' }, 'did you mean LOGLOG_TOKEN'],

@@ -1,4 +1,6 @@
 /** The options and variables of `open`. */
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import type { Option } from 'commander';
 import { Command } from 'commander';
 import t from 'tap';
@@ -12,6 +14,7 @@ import {
 import { nodeOptionsOf } from '../../embed/directory/plan.js';
 import type { OpenOptions } from '../../embed/open-settings.js';
 import { settingsOf } from '../../embed/open-settings.js';
+import { temporaryDirectory } from '../support/temporary.js';
 
 const samples: readonly (readonly [flags: RegExp, text: string])[] = [
   [/id=host/, 'n1=a:1, n2=b:2'],
@@ -60,9 +63,14 @@ t.test('variables override options, and choose between a node and a client', asy
   t.strictSame(
     backendOf(
       {},
-      { LOGLOG_CLUSTER: 'a:1', LOGLOG_ID: 'n1', LOGLOG_DATA: 'data', LOGLOG_TOKEN: 't' },
+      {
+        LOGLOG_CLUSTER: 'localhost:1',
+        LOGLOG_LISTEN: '[::]:1',
+        LOGLOG_DATA: 'data',
+        LOGLOG_TOKEN: 't',
+      },
     ),
-    { node },
+    { node: { ...node, listen: '[::]:1' } },
   );
   t.strictSame(backendOf({ cluster: 'a:1' }, { LOGLOG_ID: 'n1' }), {
     cluster: 'a:1',
@@ -101,6 +109,31 @@ t.test('mistakes are named', async (t) => {
       code: 'CONFIG_INVALID',
       message,
     });
+});
+
+t.test('no single node is created beside a setting of a client', async (t) => {
+  const directory = await temporaryDirectory(t);
+  const image = { LOGLOG_DATA: directory };
+  const cases = [
+    [{ directory }, { LOGLOG_TOKEN: 't', LOGLOG_CLUSTER: ' ' }],
+    [{ directory, token: () => 't' }, {}],
+    [{ directory, token: 't', peers: {}, join: [] }, {}],
+    [{ directory, token: 't', listen: '127.0.0.1:1' }, {}],
+    [{}, { ...image, LOGLOG_TLS_CA: 'ca.pem' }],
+    [{}, { ...image, LOGLOG_TLS_SERVER_NAME: 'a', LOGLOG_HTTP: '7690' }],
+    [{}, { ...image, LOGLOG_CLUSTER: 'a:1', LOGLOG_ID: 'web' }],
+    [{}, { ...image, LOGLOG_CLUSTER: 'localhost:1', LOGLOG_ID: 'web' }],
+    [{}, { ...image, LOGLOG_CLUSTER: 'a:1', LOGLOG_LISTEN: '[::]:1' }],
+    [{}, { ...image, LOGLOG_CLUSTER: 'localhost:1,localhost:2', LOGLOG_LISTEN: '[::]:1' }],
+  ] as const;
+  const refusal = { code: 'CONFIG_INVALID', message: /to connect to .* to run a single node/ };
+  for (const [options, variables] of cases)
+    t.throws(() => settingsOf(options, variables, '/'), refusal, JSON.stringify(variables));
+  const server = { directory, listen: '127.0.0.1:1', access: '/access.json' };
+  t.ok('node' in backendOf(server, { LOGLOG_TOKEN: 't' }), 'the token is for its own port');
+  await writeFile(join(directory, 'identity'), '');
+  for (const [options, variables] of cases)
+    t.ok('node' in backendOf(options, variables), 'an existing node opens');
 });
 
 t.test('the list of settings has those of all commands', async (t) => {
@@ -174,7 +207,7 @@ t.test(
     t.doesNotThrow(() => configuration.complete([], { ...variables, ...ofClients }));
     const ofServe = processOptions.map((option) => [variableName(option.name()), '1']);
     t.ok('node' in backendOf({}, Object.fromEntries(ofServe)));
-    const passedOn = { LOGLOG_DATA_DIR: '/v', LOGLOG_ACCESS_FILE: '/a', LOGLOG_TOKEN: 't' };
+    const passedOn = { LOGLOG_DATA_DIR: '/v', LOGLOG_ACCESS_FILE: '/a' };
     t.ok('node' in backendOf({ directory: '/v/log', access: '/a' }, passedOn));
   },
 );

@@ -82,7 +82,7 @@ const directions: readonly (readonly [of: RegExp, mayImport: RegExp])[] = [
   [/^cli\/commands\/salvage\//, /^((cli|proto|common|machine|streams)\/|server\/index\.ts$)/],
   [
     /^cli\//,
-    /^((cli|console|client|proto|common)\/|(server\/index|streams\/(checks\/[\w-]+|entry-decoder|state\/json-syntax)|records\/inspector|embed\/(machines|restored|restore-marker|start-node|directory\/(connect|served-directory|stopped))|index)\.ts$)/,
+    /^((cli|console|client|proto|common)\/|(server\/index|streams\/(checks\/[\w-]+|entry-decoder|state\/json-syntax)|records\/inspector|embed\/(intended-node|machines|restored|restore-marker|start-node|directory\/(connect|served-directory|stopped))|index)\.ts$)/,
   ],
   [
     /^console\//,
