@@ -3,6 +3,8 @@ import type { IncomingMessage } from 'node:http';
 import { Writable } from 'node:stream';
 import type { Headers, Responder } from './responses.js';
 
+const newline = 0x0a;
+
 export class FetchResponder extends Writable implements Responder {
   readonly req: IncomingMessage;
   /** Resolves when the headers are written. Frameworks log rejections, so a client that has left gets 499. */
@@ -13,6 +15,8 @@ export class FetchResponder extends Writable implements Responder {
   #body: ReadableStreamDefaultController<Uint8Array> | undefined;
   /** Completes the last write, once the reader wants more. */
   #resume: (() => void) | undefined;
+  /** Whether the body so far ends with a blank line, as an event does. */
+  #isBetweenEvents = true;
 
   constructor(request: IncomingMessage, signal: AbortSignal) {
     super();
@@ -49,6 +53,8 @@ export class FetchResponder extends Writable implements Responder {
   override _write(chunk: Buffer, _encoding: string, done: () => void): void {
     if (this.#body === undefined) return done();
     this.#resume = done;
+    if (chunk.length > 0)
+      this.#isBetweenEvents = chunk.at(-1) === newline && chunk.at(-2) === newline;
     // Readers may modify or transfer a chunk, and this one may be shared.
     this.#body.enqueue(new Uint8Array(chunk));
   }
@@ -60,8 +66,9 @@ export class FetchResponder extends Writable implements Responder {
   }
 
   override _destroy(error: Error | null, done: (error: Error | null) => void): void {
-    // Events may end anywhere. Any other body must not look complete.
+    // An event stream may end after any event. Any other body must not look complete.
     if (
+      this.#isBetweenEvents &&
       this.#headers['content-type'] === 'text/event-stream' &&
       !('stream-next-offset' in this.#headers)
     )

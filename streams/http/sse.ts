@@ -12,7 +12,7 @@ import { isJson } from '../state/stream-record.js';
 import { nextPage, piecesOf, rangeOf } from './catch-up-body.js';
 import { DataEncoder, dataFields } from './data-events.js';
 import { onServerClosing } from './closing-servers.js';
-import type { HttpContext, StreamAccess } from './http-context.js';
+import type { HttpContext, Permission, StreamAccess } from './http-context.js';
 import { demand } from './http-context.js';
 import type { Transfer } from './http-memory.js';
 import type { Answer, Headers, Responder } from './responses.js';
@@ -42,10 +42,12 @@ export const finalIdSuffix = ':closed';
 /** `no-transform` keeps compression middleware from buffering events, and `X-Accel-Buffering` does so for nginx. */
 const sseHeaders: Headers = {
   'content-type': 'text/event-stream',
-  'cache-control': 'no-cache, no-transform',
+  'cache-control': 'private, no-cache, no-transform',
   'x-accel-buffering': 'no',
   vary: 'Authorization, Cookie, Last-Event-ID',
 };
+
+const publicHeaders: Headers = { 'cache-control': 'public, no-cache, no-transform' };
 
 /** Replaces a temporary error for a reconnecting `EventSource`, which gives up after any status other than 200. */
 export const reconnectLater: Answer = { status: 200, headers: sseHeaders, body: retryField };
@@ -69,6 +71,8 @@ export class SseReader {
   /** Whether the last control event reported that the reader is up to date. */
   #isUpToDate = false;
   #hasBegun = false;
+  /** Whether a shared cache may pass the response on to other clients. */
+  #isPublic = false;
   /** The response ends after `#rest`. */
   #isLastEvent = false;
   #nextCheck: Timer | null = null;
@@ -91,7 +95,8 @@ export class SseReader {
     this.#cursor = nextCursor(context.service.clock, context.service.random, cursor);
   }
 
-  start(headers: Headers): void {
+  start(permission: Permission, headers: Headers): void {
+    this.#isPublic = permission === 'public';
     const place = this.#place;
     // The client may have left during `authorize`, and then no `close` event follows.
     if (isAbandoned(this.#response)) return;
@@ -102,6 +107,7 @@ export class SseReader {
     const isBinary = !isText(place.stream) && !isJson(place.stream.contentType);
     writeHead(this.#response, 200, {
       ...sseHeaders,
+      ...(this.#isPublic && publicHeaders),
       ...headers,
       ...closeConnection(this.#response.req),
       ...(isBinary && { 'stream-sse-data-encoding': 'base64' }),
@@ -233,8 +239,11 @@ export class SseReader {
       // A reader that is behind is not silent.
       if (!this.#isSending && this.#checks % checksPerComment === 0) this.#response.write(':\n\n');
       this.#checkLater();
-      // A live read ends when its permission is revoked.
-      demand(this.#context, this.#access).catch(() => this.#endAfterEvent());
+      // A live read ends when its permission is revoked, and a public one also when the stream becomes private.
+      demand(this.#context, this.#access).then(
+        (permission) => this.#isPublic && permission !== 'public' && this.#endAfterEvent(),
+        () => this.#endAfterEvent(),
+      );
     });
   }
 
@@ -255,7 +264,8 @@ export class SseReader {
 
   #destroy(): void {
     this.#stop();
-    this.#response.destroy();
+    // Without an error, HTTP/2 would end the response as if it were complete.
+    this.#response.destroy(new Error('the event stream was cut'));
   }
 
   #end(): void {

@@ -96,7 +96,7 @@ async function follow(given: ReadRequest, requested: ReadStart): Promise<Answer 
     return { status: 204, headers: positionHeaders(place) };
   }
   const reader = new SseReader(context, response, access, query.get('cursor'), place);
-  reader.start(startHeaders(start, place.offset));
+  reader.start(given.permission, startHeaders(start, place.offset));
   return undefined;
 }
 

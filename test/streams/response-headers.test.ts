@@ -36,6 +36,36 @@ t.test('private responses are revalidated, and public ones are fresh for a minut
   t.match((await headersOf('private'))['vary'], /Authorization, Cookie/);
 });
 
+t.test('shared caches may store only the data of a public stream', async (t) => {
+  for (const path of ['private-all', 'public-all']) await call('PUT', path, closed, 'a');
+  const control = async (path: string) => (await headersOf(path))['cache-control'];
+  t.equal(await control('public-all?offset=-1&live=sse'), 'public, no-cache, no-transform');
+  t.equal(await control('private-all?offset=-1&live=sse'), 'private, no-cache, no-transform');
+  const reads = [
+    'offset=now',
+    'last=1',
+    'last=1&live=sse',
+    'offset=now&live=long-poll',
+    'offset=x',
+  ];
+  for (const path of [
+    ...reads.map((query) => `private-all?${query}`),
+    'private-all',
+    'missing',
+    '',
+  ])
+    for (const method of ['GET', 'HEAD', 'OPTIONS'])
+      for (const given of [{}, { 'if-none-match': '*' }]) {
+        const response = await call(method, path, given);
+        await response.arrayBuffer();
+        t.match(
+          response.headers.get('cache-control'),
+          /^(private,|no-store$)/,
+          `${method} ${path}`,
+        );
+      }
+});
+
 t.test('a long poll from now is not cacheable', async (t) => {
   await call('PUT', 'public-now', text);
   let isPending = true;
