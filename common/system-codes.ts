@@ -11,8 +11,8 @@ export const quotaAdvice =
   'a quota is exceeded; raise it, and set volumeBytes (--volume-bytes) to its size, so that writes are refused in time';
 
 /** Added to the error of a file that this process may not use. The disk is intact, and must not be replaced or emptied. */
-export const permissionAdvice =
-  "make this process's user the owner of the files (chown -R) and restart; a command that ran as root may have created them";
+export const ownerAdvice =
+  "make this process's user the owner of the files (chown -R) and restart; a command that ran as root may have created them; if several users share them, let their group write them instead";
 
 /** Not `instanceof Error`: under Jest, errors of Node.js belong to another realm. */
 export function systemCodeOf(error: unknown): string {

@@ -2,12 +2,7 @@
  * Why a command was not applied. A deterministic failure occurs on every replica and can be skipped. A local
  * failure occurs on one: the others have applied the command, so skipping it would make the replicas diverge.
  */
-import {
-  isNoSpaceCode,
-  permissionAdvice,
-  quotaAdvice,
-  systemCodeOf,
-} from '../common/system-codes.js';
+import { isNoSpaceCode, ownerAdvice, quotaAdvice, systemCodeOf } from '../common/system-codes.js';
 import type { Entry } from '../proto/entries.js';
 import { identifyAcrossCopies } from '../proto/copies.js';
 import { LogLogError } from '../proto/errors.js';
@@ -61,7 +56,7 @@ export class StoreFailure extends LogLogError {
     const remedy = isTransient
       ? 'release the lock or free disk space'
       : 'fix the disk and reopen the machine, or delete the store to rebuild it from the log';
-    const advice = isOverQuota(cause) ? quotaAdvice : isDenied(cause) ? permissionAdvice : remedy;
+    const advice = isOverQuota(cause) ? quotaAdvice : isDenied(cause) ? ownerAdvice : remedy;
     const message = `the state store of this replica failed: ${String(cause)}; ${advice}`;
     super(isTransient ? 'RESOURCE_EXHAUSTED' : 'DISK_FAILED', message, { cause });
     this.isTransient = isTransient;

@@ -3,7 +3,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { ClassicLevel } from 'classic-level';
 import { assignOwner } from '../../common/file-owner.js';
-import { permissionAdvice } from '../../common/system-codes.js';
+import { permissionAdvice } from '../../common/permission-advice.js';
 import { LogLogError } from '../../proto/errors.js';
 import { isDenied, StoreDamaged } from '../failures.js';
 import { loadLevel } from './level-addon.js';
@@ -76,7 +76,7 @@ function isDamage(error: unknown): boolean {
 
 function remedyFor(cause: unknown): string {
   if (isLocked(cause)) return inUseRemedy;
-  if (isDenied(cause)) return permissionAdvice;
+  if (isDenied(cause)) return permissionAdvice(cause);
   return 'check its disk space and permissions, or move the directory to another volume to rebuild it from the log';
 }
 

@@ -1,9 +1,10 @@
 /** Converts errors of the operating system to DiskError. */
-import { permissionAdvice, quotaAdvice, systemCodeOf } from '../../common/system-codes.js';
+import { permissionAdvice } from '../../common/permission-advice.js';
+import { quotaAdvice, systemCodeOf } from '../../common/system-codes.js';
 import { DiskError } from './disk.js';
 
-const adviceByCode: Readonly<Record<string, string>> = {
-  EDQUOT: quotaAdvice,
+const adviceByCode: Readonly<Record<string, (error: unknown) => string>> = {
+  EDQUOT: () => quotaAdvice,
   EACCES: permissionAdvice,
 };
 
@@ -40,6 +41,6 @@ export async function attemptSync(path: string, result: Promise<unknown>): Promi
 
 export function toDiskError(operation: string, error: unknown): DiskError {
   const code = systemCodeOf(error);
-  const advice = code in adviceByCode ? `; ${adviceByCode[code]}` : '';
+  const advice = code in adviceByCode ? `; ${adviceByCode[code]?.(error)}` : '';
   return new DiskError(code, `cannot ${operation}: ${code}${advice}`, error);
 }

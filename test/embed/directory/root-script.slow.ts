@@ -3,6 +3,7 @@ import { spawn, spawnSync } from 'node:child_process';
 import { lstatSync, readdirSync } from 'node:fs';
 import { chmod, chown, link, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import t from 'tap';
 import { assignOwner, preserveOwner } from '../../../common/file-owner.js';
 import { savedLeadIn } from '../../../embed/clock-lead.js';
@@ -99,4 +100,47 @@ t.test('a link gives the service no file outside its directory', { skip }, async
     [0, 0, 0],
   );
   t.equal(lstatSync(join(directory, 'own')).uid, service);
+});
+
+/** Runs a process of another user in the group `service`, and returns its error. */
+async function runAs(uid: number, directory: string, umask: string): Promise<string> {
+  const program = `
+    import { open } from '${new URL('../../../index.js', import.meta.url).href}';
+    process.umask(${umask});
+    await open({ directory: process.argv[1] }).then(
+      ({ keys, close }) => keys.increment('runs').then(close),
+      ({ message }) => console.error(message),
+    );`;
+  const user = [`--reuid=${uid}`, `--regid=${service}`, '--clear-groups'];
+  const node = [process.execPath, '--input-type=module', '-e', program, directory];
+  return (await resultOf(spawn('setpriv', [...user, ...node]))).stderr;
+}
+
+const readsPackage = [
+  '--reuid=1',
+  '--regid=1',
+  '--clear-groups',
+  'test',
+  '-r',
+  fileURLToPath(import.meta.url),
+];
+const withoutUsers =
+  withoutSetpriv ||
+  (spawnSync('setpriv', readsPackage).status !== 0 && 'other users cannot read the package');
+
+t.test('a second user of the group is told how to share', { skip: withoutUsers }, async (t) => {
+  for (const [name, mode] of [
+    ['.', 640],
+    ['new', 700],
+  ] as const) {
+    const volume = await temporaryDirectory(t);
+    await chmod(volume, 0o777);
+    const directory = join(volume, name);
+    t.equal(await runAs(1001, directory, '0o022'), '');
+    const message = await runAs(1002, directory, '0o002');
+    t.match(message, new RegExp(`has mode ${mode}, and belongs to user 1001`));
+    t.notMatch(message, 'chown');
+    t.equal(spawnSync('sh', ['-c', message.split('as root: ')[1] ?? 'false']).status, 0);
+    for (const uid of [1002, 1001]) t.equal(await runAs(uid, directory, '0o002'), '');
+  }
 });
