@@ -220,7 +220,7 @@ export function parseTime(text: string): Date {
   const time = new Date(parseTimeOrAge(text, Date.now()) ?? Number.NaN);
   if (!Number.isNaN(time.getTime())) return time;
   throw invalid(
-    `invalid time '${text}': use an age (10m), a valid ISO 8601 date (2026-01-31, ` +
+    `invalid time '${text}': use an age with a unit (10m), a valid ISO 8601 date (2026-01-31, ` +
       '2026-01-31T12:00+01:00) or a Unix time',
   );
 }

@@ -49,6 +49,14 @@ export function parseDurationOrZero(text: string): number {
   throw invalid(`invalid duration '${text}': use 500ms, 5s or 1h30m, at most 24 days`);
 }
 
+/** A timer delay that bounds a loss of data. It needs a unit, because a bare 60000 is usually meant as milliseconds. */
+export function parseDurationWithUnit(text: string): number {
+  if (!lacksUnit(text) || Number(text) === 0) return parseDuration(text);
+  const count = text.trim();
+  const likely = Number(count) < 1000 ? `${count}s for seconds` : `${count}ms for milliseconds`;
+  throw invalid(`invalid duration '${count}': add a unit, as in ${likely}`);
+}
+
 /** The milliseconds after which data is deleted. It needs a unit, because a bare 7 is usually meant as days. */
 export function parseAge(text: string): number {
   const milliseconds = parseDurationMs(text) ?? 0;

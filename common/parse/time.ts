@@ -2,7 +2,7 @@
  * Dates and times. `Date.parse` is unsuitable for input: it accepts 30 February, guesses at non-ISO
  * formats, and switches between UTC and local time depending on the format.
  */
-import { parseDurationMs } from './duration.js';
+import { lacksUnit, parseDurationMs } from './duration.js';
 
 const rfc3339 = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)$/i;
 
@@ -38,16 +38,16 @@ export function parseIsoTime(text: string): number | undefined {
 
 /**
  * Unix milliseconds of an ISO 8601 time, a Unix time in seconds or milliseconds, or a duration before
- * `nowMs`. Undefined for anything else.
+ * `nowMs`. Undefined for anything else. The duration needs a unit: if 7 days or the year 2026 were read as seconds, a
+ * reader would skip entries.
  */
 export function parseTimeOrAge(input: string, nowMs: number): number | undefined {
   const text = input.trim();
-  // Read as an age in seconds, a number of ten digits would be more than 31 years.
   if (/^\d{10}(\.\d+)?$/.test(text)) return Math.round(Number(text) * 1000);
   if (/^\d{13}$/.test(text)) return Number(text);
-  if (/^\d{11,}(\.\d+)?$/.test(text)) return undefined;
   const basicDate = /^(20\d\d)(0[1-9]|1[0-2])(0[1-9]|[12]\d|3[01])$/.exec(text);
   if (basicDate !== null) return parseIsoTime(basicDate.slice(1).join('-'));
+  if (lacksUnit(text)) return undefined;
   const ageMs = parseDurationMs(text);
   return ageMs === undefined ? parseIsoTime(text) : nowMs - ageMs;
 }

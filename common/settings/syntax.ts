@@ -42,6 +42,10 @@ export const size: Syntax<number> = { type: optionTypes.number, parse: values.pa
 export const sizeOrZero: Syntax<number> = { ...size, parse: values.parseBytesOrZero };
 export const duration: Syntax<number> = { type: optionTypes.number, parse: values.parseDuration };
 export const durationOrZero: Syntax<number> = { ...duration, parse: values.parseDurationOrZero };
+export const durationWithUnit: Syntax<number> = {
+  ...duration,
+  parse: values.parseDurationWithUnit,
+};
 export const age: Syntax<number> = { ...duration, parse: values.parseAge };
 
 export const peers: Syntax<Record<string, string>> = {

@@ -119,7 +119,7 @@ export const settingTable = {
     archive: node(syntax.archiveUrl, '--archive <url>', {
       help: "copy the log to s3://bucket/prefix or file:///path; 'off' ends archiving",
     }),
-    archiveIntervalMs: node(syntax.duration, '--archive-interval <duration>', {
+    archiveIntervalMs: node(syntax.durationWithUnit, '--archive-interval <duration>', {
       help: 'how often new entries are uploaded',
       integer: { default: 60_000, min: 1000 },
     }),
@@ -169,7 +169,7 @@ export const settingTable = {
       help: 'read rate of the background corruption scan, per second',
       integer: { default: 8 * mebibyte, min: 64 * 1024 },
     }),
-    scrubIntervalMs: node(syntax.durationOrZero, '--scrub-interval <duration>', {
+    scrubIntervalMs: node(syntax.durationWithUnit, '--scrub-interval <duration>', {
       help: 'pause between corruption scans',
       integer: { default: 3_600_000, min: 100, max: 2 ** 31 - 1 },
     }),

@@ -254,13 +254,19 @@ t.test('a timer without a unit and an unknown variable cause warnings', async (t
   const variables = Object.fromEntries(
     [...harmless, 'REGION'].map((name) => [`LOGLOG_${name}`, '30d']),
   );
-  const { warnings, lines } = await configured(t, { variables, file: 'scrub-interval: 90' });
+  const { warnings, lines } = await configured(t, { variables, file: 'staged-age: 90' });
   t.equal(warnings.length, 2);
   t.match(warnings, [
     /unknown environment variable LOGLOG_REGION/,
-    /:1: scrub-interval has no unit and is read as 90 seconds/,
+    /:1: staged-age has no unit and is read as 90 seconds/,
   ]);
-  t.match(lines.join('\n'), /^scrub-interval: 90s /m);
+  t.match(lines.join('\n'), /^staged-age: 90s /m);
+});
+
+t.test('an interval that bounds a loss needs a unit in every source', async (t) => {
+  const refusal = /add a unit, as in 60000ms/;
+  await t.rejects(configured(t, { file: 'archive-interval: 60000' }), refusal);
+  await t.rejects(configured(t, { variables: { LOGLOG_ARCHIVE_INTERVAL: '60000' } }), refusal);
 });
 
 t.test('a data directory that 0.1.0 created under a literal ~ stays in use', async (t) => {

@@ -85,10 +85,24 @@ examples(
     '20261224': nowMs - dayMs,
     '1798000000': 1_798_000_000_000,
     '1798000000123': 1_798_000_000_123,
-    '31536000': nowMs - 365 * dayMs,
+    '31536000s': nowMs - 365 * dayMs,
     '10m': nowMs - 600_000,
   },
-  ['01.12.2026', '12/01/2026', 'Dec 24', '2026-02-30', '20260230', '2026-13-01', '202612240000'],
+  [
+    '01.12.2026',
+    '12/01/2026',
+    'Dec 24',
+    '2026-02-30',
+    '20260230',
+    '2026-13-01',
+    '202612240000',
+    '0',
+    '7',
+    ' 1.5 ',
+    '2026',
+    '60000',
+    '20261324',
+  ],
 );
 
 examples(
@@ -145,7 +159,7 @@ t.test('durations accepted by 0.1.0 keep their meaning', async () => {
       const expected = Math.round(Number(count) * unit);
       return (
         parseDurationMs(count + name) === expected &&
-        parseTimeOrAge(count + name, nowMs) === nowMs - expected &&
+        parseTimeOrAge(count + name, nowMs) === (name === '' ? undefined : nowMs - expected) &&
         parseDurationMs(formatDuration(expected)) === expected
       );
     }),

@@ -80,6 +80,25 @@ t.test('variables override options, and choose between a node and a client', asy
   t.strictSame(backendOf(options, {}, '/app/.next/standalone'), { node }, 'outlives a build');
 });
 
+t.test('an interval that bounds a loss needs a unit, and the advised value works', async (t) => {
+  const options = {
+    LOGLOG_ARCHIVE_INTERVAL: 'archiveIntervalMs',
+    LOGLOG_SCRUB_INTERVAL: 'scrubIntervalMs',
+  };
+  for (const [name, option] of Object.entries(options)) {
+    for (const [given, advised] of [
+      ['60000', '60000ms'],
+      [' 60\r', '60s'],
+    ] as const) {
+      t.throws(() => settingsOf({}, { [name]: given }, '/'), {
+        code: 'CONFIG_INVALID',
+        message: new RegExp(`^${name}: .*add a unit, as in ${advised} `),
+      });
+      t.has(backendOf({}, { [name]: advised }), { node: { [option]: 60_000 } });
+    }
+  }
+});
+
 t.test('mistakes are named', async (t) => {
   const { warnings } = settingsOf(
     {},
