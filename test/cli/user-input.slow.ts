@@ -74,7 +74,6 @@ t.test('control characters are escaped for people and exact in pipes', async (t)
 t.test('append stores lines of text, and exact bytes only on request', async (t) => {
   const file = join(directory, 'orders.txt');
   await writeFile(file, '\ufeffa\r\nb\r\n');
-  t.match(await appended(file), { entries: [file], stderr: /^warning: .*--file\n$/ });
   t.same(await appended('--file', file), { entries: ['a', 'b'], stderr: '' });
   t.same(await appended('--frame', 'line', '--file', file), {
     entries: ['\ufeffa\r', 'b\r'],

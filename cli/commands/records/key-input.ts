@@ -4,6 +4,24 @@ import { encodingAdvice, textOf } from '../../../common/text.js';
 import type { Value } from '../../../index.js';
 import { LogLogError } from '../../../proto/errors.js';
 import { syntaxErrorOffset } from '../../../streams/state/json-syntax.js';
+import { invalid } from '../../shared/command-options.js';
+import { fileNamedBy } from '../../shared/file-arguments.js';
+
+/** Throws CONFIG_INVALID if the argument was evidently meant as a file or as standard input. */
+export async function checkArgument(
+  argument: string,
+  { text, bytes }: { readonly text?: true; readonly bytes?: true },
+): Promise<void> {
+  const isJson = !text && !bytes;
+  // A value such as 1 or true is meant literally, even beside a file of that name.
+  if (isJson && syntaxErrorOffset(Buffer.from(argument)) === undefined) return;
+  const literally = `to store the text itself, omit the value and pipe it in: printf %s VALUE | loglog keys set KEY ${bytes ? '--bytes' : '--text'}`;
+  if (argument === '-') throw invalid(`to read standard input, omit the value '-'; ${literally}`);
+  if ((await fileNamedBy(argument)) === undefined) return;
+  throw invalid(
+    `the value names a file; to store its contents, replace the value with < FILE; ${literally}`,
+  );
+}
 
 /** Throws INVALID_ARGUMENT. */
 export function parseValue(input: Buffer, format: 'json' | 'text'): Value {
