@@ -20,6 +20,7 @@ import { listLogsDirectory, replicasDirectoryName } from '../identity/replica-la
 import { isLive, isLogKey } from '../log/catalogue.js';
 import { referenceCursors } from '../log/cursors.js';
 import { abandonedIn, previousLogsIn } from '../log/previous-log.js';
+import { retirementAdvice } from '../replica/space/hold-advice.js';
 import { hasLeavingMachines } from '../log/role.js';
 import { segmentsIn } from '../log/segment.js';
 import type { Replica } from '../replica/replica.js';
@@ -145,8 +146,8 @@ function obstacleOf(hold: Hold, { control }: Replica, subject: string): Obstacle
       waitMs: stalledMsMax,
     };
   const reason =
-    `${machine} has not begun a snapshot; keep a replica running that may append, make sure that the disk can hold a snapshot, ` +
-    `or give up an abandoned machine with cursor(${JSON.stringify(hold.name)}).remove()`;
+    `${machine} has not begun a snapshot; keep a replica running that may append, and make sure that the disk can hold a snapshot; ` +
+    retirementAdvice(hold.name);
   return { reason, waitMs: beginMsMax };
 }
 

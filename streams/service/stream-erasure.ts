@@ -136,5 +136,5 @@ function scanHold(store: KeyValues, { name, scanFrom }: Group): string | undefin
 }
 
 function workerRemedy(group: string): string {
-  return `let a worker of the group run, or run ${quotedCommand('groups delete', [group])}`;
+  return `let a worker of the group run; if none will ever run again, run ${quotedCommand('groups delete', [group])}`;
 }

@@ -53,7 +53,7 @@ export function applyBinding(
     const { name } = trimming;
     throw new Rejected(
       'INVALID_ARGUMENT',
-      `consumer group ${name} trims the input of the reducer for '${prefix}'; use another prefix, or run 'loglog groups delete ${name}'`,
+      `consumer group ${name} trims the input of the reducer for '${prefix}'; use another prefix; if the group will never run again, run 'loglog groups delete ${name}'`,
     );
   }
   const prefixes = isBound ? [...others, prefix] : others;

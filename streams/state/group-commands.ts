@@ -101,7 +101,7 @@ function create({ store, id, token: own, isLimitsVersion }: GroupStep, change: C
   if (groupsIn(store).length >= groupsMax) {
     throw new Rejected(
       'RESOURCE_EXHAUSTED',
-      `the limit of ${groupsMax} consumer groups and schedules is reached; delete one with 'loglog groups delete'`,
+      `the limit of ${groupsMax} consumer groups and schedules is reached; delete one that will never run again with 'loglog groups delete'`,
     );
   }
   if (isLimitsVersion) checkNoReducer(change, boundPrefixes(store));

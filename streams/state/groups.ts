@@ -122,7 +122,8 @@ export function checkSettings(group: Group, wanted: GroupSettings): void {
     const [existing, given] = [group, wanted].map((each) => JSON.stringify(each[name]));
     throw new Rejected(
       'STREAM_CONFLICT',
-      `consumer group ${group.name} exists with ${name} ${existing}, not ${given}; use another name, or delete the group`,
+      `consumer group ${group.name} exists with ${name} ${existing}, not ${given}; pass ${existing} to keep its positions. ` +
+        `A group with another name, or one that is deleted and created again, processes all appends again, unless from: 'end' skips them`,
     );
   }
 }

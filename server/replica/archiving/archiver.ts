@@ -131,9 +131,10 @@ export class Archiver {
 
   /** Trims the log, with or without an archive. */
   trim(before: number): Promise<TrimReply> {
-    const { store, trimmer } = this.#context;
+    const { store, trimmer, settings } = this.#context;
     trimmer.checkTrim(before);
-    return (this.isEnabled ? this.#removal() : trimmer).trim(before, manualTrim(store, before));
+    const remover = this.isEnabled ? this.#removal() : trimmer;
+    return remover.trim(before, manualTrim(store, before, settings.name));
   }
 
   /** Throws CONDITION_FAILED if this node leads, and the change of the cursor would release data of tiered streams. */

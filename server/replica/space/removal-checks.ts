@@ -3,10 +3,12 @@
  * the log itself, so one defect does not delete data. They apply only to new orders: a log may contain trims that an
  * earlier release has ordered.
  */
+import { quotedCommand } from '../../../common/shell-commands.js';
 import { assert, LogLogError } from '../../../proto/errors.js';
 import { coversGap } from '../../../proto/space.js';
 import { holdingCursors, machineCursors, referenceCursors } from '../../log/cursors.js';
 import type { Store } from '../store.js';
+import { consumerAdvice, logFlags } from './hold-advice.js';
 
 /** Who wants entries removed. */
 export interface RemovalRequest {
@@ -16,15 +18,21 @@ export interface RemovalRequest {
 }
 
 /** Throws CONDITION_FAILED, now or when the batch is ordered, if the trim would pass a cursor that has something to read. */
-export function manualTrim(store: Pick<Store, 'tip'>, before: number): RemovalRequest {
+export function manualTrim(
+  store: Pick<Store, 'tip'>,
+  before: number,
+  log?: string,
+): RemovalRequest {
   const isAllowed = (): true => {
     const { tip } = store;
     const [lowest] = holdingCursors(tip).toSorted(([, one], [, other]) => one - other);
     const limit = Math.max(lowest?.[1] ?? Infinity, tip.firstOffset);
     if (lowest === undefined || before <= limit) return true;
+    const trim = quotedCommand('trim', [String(limit)], logFlags(log));
+    const allowed = limit > tip.firstOffset ? `to trim that far, run ${trim}; ` : '';
     const message =
       `cannot trim before offset ${before}, because ${needOf(lowest[0])}; the highest allowed offset is ${limit}; ` +
-      remedyFor(lowest[0]);
+      `${allowed}to trim further, ${remedyFor(lowest[0], before, log)}`;
     throw new LogLogError('CONDITION_FAILED', message, { end: limit });
   };
   isAllowed();
@@ -39,11 +47,12 @@ function needOf(name: string): string {
     : `${cursor} has not read all earlier entries`;
 }
 
-function remedyFor(name: string): string {
+function remedyFor(name: string, before: number, log: string | undefined): string {
   if (referenceCursors.test(name))
-    return 'to move it, set --archive-retain-age so that gateways repack the data, or delete the streams that use it';
-  const removal = `to give that data up, first call cursor(${JSON.stringify(name)}).remove() on the client of this log`;
-  return machineCursors.test(name) ? `the machine's next snapshot raises it; ${removal}` : removal;
+    return 'set --archive-retain-age so that gateways repack the data, or delete the streams that use it';
+  return machineCursors.test(name)
+    ? "wait for the machine's next snapshot, which needs a running replica that may append"
+    : consumerAdvice(name, before, log);
 }
 
 /** Call in the same step in which the removal of everything before `offset` is ordered. */

@@ -2,12 +2,14 @@
 import type { Clock } from '../../../common/clock.js';
 import type { Logger } from '../../../common/logger.js';
 import { formatSize } from '../../../common/wording.js';
+import { quotedCommand } from '../../../common/shell-commands.js';
 import type { SpaceStatus } from '../../../proto/space.js';
 import { snapshotReserveBytes } from '../../../proto/space.js';
 import { isSpareLow } from '../../../proto/space-checks.js';
 import type { Store } from '../store.js';
 import type { DiskQuota } from './disk-quota.js';
 import type { HistoryPolicy } from './history-policy.js';
+import { consumerAdvice, logFlags, retirementAdvice } from './hold-advice.js';
 import type { MachineSizes } from './machine-sizes.js';
 import type { Hold, Reclaimer } from './reclaimer.js';
 
@@ -26,6 +28,8 @@ const neighborAgeMsMax = 600_000;
 const command = "run 'loglog reclaim' or call client.reclaim()";
 
 export interface SpaceUsageParts {
+  /** Undefined for the default log. */
+  readonly name: string | undefined;
   readonly policy: HistoryPolicy;
   readonly clock: Clock;
   readonly store: Store;
@@ -93,12 +97,12 @@ export class SpaceUsage {
 
   /** Describes the policy if it keeps everything, and otherwise the hold. */
   heldBy(hold: Hold | undefined): string | undefined {
-    const { policy } = this.#parts;
+    const { policy, name } = this.#parts;
     if (policy.mode === 'keep')
       return `the cluster keeps its whole history; to reclaim it, remove keepHistory (--keep-history) from every node, then ${command}`;
     if (policy.mode === 'undecided')
       return `reclaiming is off, because the data predates LogLog 0.4.0; to remove the superseded entries of streams and state machines, ${command}; to keep them, set keepHistory (--keep-history)`;
-    return hold && policy.mode === 'reclaim' ? describe(hold) : undefined;
+    return hold && policy.mode === 'reclaim' ? describe(hold, name) : undefined;
   }
 
   /** Called every second. */
@@ -203,13 +207,13 @@ export class SpaceUsage {
   }
 }
 
-function describe(hold: Hold): string {
+function describe(hold: Hold, log: string | undefined): string {
   const { offset } = hold;
   switch (hold.type) {
     case 'cursor':
-      return `cursor ${JSON.stringify(hold.name)} at offset ${offset} holds the log; let its consumer catch up, or remove it with client.cursor(name).remove()`;
+      return `cursor ${JSON.stringify(hold.name)} at offset ${offset} holds the log; ${consumerAdvice(hold.name, 'end', log)}; if the consumer will never run again, run ${quotedCommand('cursors remove', [hold.name], logFlags(log))}`;
     case 'machine':
-      return `cursor ${JSON.stringify(hold.name)} at offset ${offset} holds the log until its state machine writes a snapshot; run a replica that may append, make sure that the disk can hold a snapshot, or remove the cursor of an abandoned machine with client.cursor(name).remove(), which deletes its state`;
+      return `cursor ${JSON.stringify(hold.name)} at offset ${offset} holds the log until its state machine writes a snapshot; run a replica that may append, and make sure that the disk can hold a snapshot; ${retirementAdvice(hold.name)}`;
     case 'archive':
       return `the archive ends at offset ${offset}, and holds the rest of the log; fix the problem that 'loglog status' reports for it`;
   }

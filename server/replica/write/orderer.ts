@@ -262,7 +262,7 @@ export class Orderer {
       const [oldest] = [...cursors].find(([, position]) => position === tombstoneOffset) ?? [];
       if (oldest === undefined) {
         await this.confirm();
-        const reason = `the log has ${cursorsMax} cursors; remove unused ones`;
+        const reason = `the log has ${cursorsMax} cursors; remove unused ones, whose consumers will never run again`;
         throw new LogLogError('RESOURCE_EXHAUSTED', reason, { retry: 'no', limit: cursorsMax });
       }
       this.#driver.proposeOwn('cursor', cursorBody(oldest, undefined));

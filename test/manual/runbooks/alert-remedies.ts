@@ -240,8 +240,11 @@ const remedies: Readonly<Record<string, Remedy>> = {
     }
     await untilMetric(site, ['n1'], 'loglog_space_is_held', (value) => value === 1);
     await untilMetric(site, ['n1'], metric, (bytes) => bytes > 7 * 2 ** 20);
-    t.match(await site.run('loglog status'), /cursor "abandoned" .* client.cursor\(name\).remove/);
-    await client.log('_machines').cursor('abandoned').remove();
+    t.match(
+      await site.run('loglog status'),
+      /cursor "abandoned" .* 'loglog cursors remove abandoned --log _machines/,
+    );
+    await site.run('loglog cursors remove abandoned --log _machines');
     await untilMetric(site, ['n1'], 'loglog_space_is_held', (value) => value === 0);
     await untilMetric(site, ['n1'], metric, (bytes) => bytes < 3 * 2 ** 20);
   },
