@@ -1,4 +1,5 @@
 /** Finds the values that `JSON.stringify` loses without an error. Streams, keys and stores reject them. */
+import { types } from 'node:util';
 import { LogLogError } from '../proto/errors.js';
 import { printable } from './printable.js';
 
@@ -27,14 +28,29 @@ const depthMax = 100;
 
 /**
  * Throws INVALID_ARGUMENT if JSON would lose a part of the value. The message shows no data, which may be secret. Call it
- * after `JSON.stringify`, which rejects cycles.
+ * after `JSON.stringify`, which rejects cycles. State machines call it in `apply`, so what it rejects is a stored format.
  */
 export function checkLossless(value: unknown): void {
   const lost = lostValueIn(value);
   if (lost === undefined) return;
-  const steps = lost.path.map((step) => (typeof step === 'number' ? `[${step}]` : `.${step}`));
-  const message = `value${printable(steps.join(''))} has the type ${lost.kind}, which JSON cannot store; convert it to a JSON value, such as an array`;
+  const message = `value${pathOf(lost)} has the type ${lost.kind}, which JSON cannot store; convert it to a JSON value, such as an array`;
   throw new LogLogError('INVALID_ARGUMENT', message);
+}
+
+/**
+ * Throws INVALID_ARGUMENT if `json`, the text of `value`, has null in place of a non-finite number or an invalid date. The
+ * message begins with `name`. Most texts contain no null at all, and then the value is not examined.
+ */
+export function checkFinite(name: string, value: unknown, json: string): void {
+  const lost = json.includes('null') ? nonFiniteIn(value, '') : undefined;
+  if (lost === undefined) return;
+  const message = `${name}${pathOf(lost)} is ${lost.kind}, which JSON would store as null; correct it, or pass null or a string instead`;
+  throw new LogLogError('INVALID_ARGUMENT', message);
+}
+
+function pathOf({ path }: LostValue): string {
+  const steps = path.map((step) => (typeof step === 'number' ? `[${step}]` : `.${step}`));
+  return printable(steps.join(''));
 }
 
 interface LostValue {
@@ -65,4 +81,41 @@ function lostValueIn(value: unknown, depth = 0): LostValue | undefined {
     if (lost !== undefined) return { ...lost, path: [key, ...lost.path] };
   }
   return undefined;
+}
+
+/** Visits what `JSON.stringify` has visited, so it also examines the result of a `toJSON` method. */
+function nonFiniteIn(given: unknown, key: string | number): LostValue | undefined {
+  if (typeof given !== 'object' || given === null) return nonFiniteNumber(given);
+  const { toJSON } = given as { readonly toJSON?: unknown };
+  if (typeof toJSON !== 'function') return nonFiniteInMembers(given);
+  // Formatting a valid date again would be slow.
+  if (toJSON === Date.prototype.toJSON && Number.isFinite(Number(given))) return undefined;
+  const json: unknown = toJSON.call(given, String(key));
+  if (json !== null)
+    return typeof json === 'object' ? nonFiniteInMembers(json) : nonFiniteNumber(json);
+  // Like a Date, an invalid date of Luxon, Day.js or Moment has the JSON null and the value NaN.
+  return Number.isNaN(given.valueOf?.()) ? { path: [], kind: 'an invalid date' } : undefined;
+}
+
+function nonFiniteInMembers(value: object): LostValue | undefined {
+  if (Array.isArray(value)) {
+    for (let index = 0; index < value.length; index += 1) {
+      const lost = nonFiniteIn(value[index], index);
+      if (lost !== undefined) return { ...lost, path: [index, ...lost.path] };
+    }
+    return undefined;
+  }
+  if (value.constructor !== Object && types.isNumberObject(value))
+    return nonFiniteNumber(Number(value));
+  for (const key in value) {
+    if (!Object.prototype.hasOwnProperty.call(value, key)) continue;
+    const lost = nonFiniteIn((value as Record<string, unknown>)[key], key);
+    if (lost !== undefined) return { ...lost, path: [key, ...lost.path] };
+  }
+  return undefined;
+}
+
+function nonFiniteNumber(value: unknown): LostValue | undefined {
+  if (typeof value !== 'number' || Number.isFinite(value)) return undefined;
+  return { path: [], kind: String(value) };
 }

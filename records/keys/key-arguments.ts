@@ -3,7 +3,7 @@ import { types } from 'node:util';
 import type { OptionTypes } from '../../common/option-types.js';
 import { checkOptions, optionTypes } from '../../common/option-types.js';
 import type { Value } from '../../machine/store/store-values.js';
-import { checkLossless } from '../../common/json-kinds.js';
+import { checkFinite, checkLossless } from '../../common/json-kinds.js';
 import { farExceeds } from '../../common/json-length.js';
 import { LogLogError } from '../../proto/errors.js';
 import { msMax, nameBytesMax, valueBytesMax } from '../core/limits.js';
@@ -90,11 +90,13 @@ export function checkKey(key: unknown, what = 'a key', bytesMin = 1): void {
 
 export function encodeValue(value: unknown): EncodedValue {
   const encoded = encodeByJsonRules(value);
-  if (encoded.json !== undefined) checkLossless(value);
+  if (encoded.json === undefined) return encoded;
+  checkLossless(value);
+  checkFinite('value', value, encoded.json);
   return encoded;
 }
 
-/** Like `encodeValue`, but a nested Set or Map becomes `{}`, and a function is dropped. */
+/** Like `encodeValue`, but a nested Set or Map becomes `{}`, NaN becomes null, and a function is dropped. */
 export function encodeByJsonRules(value: unknown): EncodedValue {
   if (types.isUint8Array(value)) {
     checkSize(value.length);

@@ -1,7 +1,7 @@
 /** The options and results of direct calls, and the checks of their arguments. */
 import { types } from 'node:util';
 import { checkAttached } from '../../client/arguments.js';
-import { hasJsonKind, kindOf } from '../../common/json-kinds.js';
+import { checkFinite, hasJsonKind, kindOf } from '../../common/json-kinds.js';
 import { excessFactor, farExceeds } from '../../common/json-length.js';
 import type { OptionTypes } from '../../common/option-types.js';
 import { checkOptions, optionTypes, shown } from '../../common/option-types.js';
@@ -406,6 +406,17 @@ function jsonOf(content: object): string {
   if (kind !== 'Object' && kind !== 'Array') {
     throw invalid(`stream data must be a string, a Uint8Array, an object or an array, got ${kind}`);
   }
+  const text = stringified(content);
+  checkFinite('content', content, text);
+  const missing = Array.isArray(content) ? content.findIndex((each) => each === undefined) : -1;
+  if (missing >= 0)
+    throw invalid(
+      `content[${missing}] is undefined, which JSON would store as the message null; remove it from the batch`,
+    );
+  return text;
+}
+
+function stringified(content: object): string {
   try {
     if (!farExceeds(content, appendBytesMax)) {
       const text: string | undefined = JSON.stringify(content, checkedValue);

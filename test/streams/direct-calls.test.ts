@@ -66,6 +66,28 @@ t.test(
 );
 
 t.test(
+  'content that would become null is rejected with its path',
+  simulated(async (t, { open }) => {
+    const streams = await open();
+    await streams.create('s', json);
+    for (const [content, message] of [
+      [{ cents: NaN }, 'content.cents is NaN,'],
+      [[{ n: 1 }, { total: Infinity }], 'content[1].total is Infinity,'],
+      [{ at: new Date('soon') }, 'content.at is an invalid date,'],
+      [[{ n: 1 }, undefined], 'content[1] is undefined,'],
+    ] as const) {
+      const refusal = { code: 'INVALID_ARGUMENT', message };
+      await t.rejects(streams.append('s', content), refusal);
+      await t.rejects(streams.create('new', { content }), refusal);
+      await t.rejects(streams.pipe('s', [content], { close: false }), refusal);
+    }
+    await streams.append('s', [null, { cents: null, note: undefined }]);
+    t.strictSame(await messagesOf(streams.read('s')), [null, { cents: null }]);
+    t.equal(await streams.inspect('new'), undefined);
+  }),
+);
+
+t.test(
   'invalid calls change nothing',
   simulated(async (t, { open }) => {
     const streams = await open();
