@@ -81,7 +81,7 @@ export class ClusterView {
     this.#statusRequests = root ? root.#statusRequests : new StatusRequests(clock);
     this.#connections = new Connections(environment.transport);
     this.#addresses = new MemberAddresses((id) => this.health.isReachable(id));
-    this.#leaders = new LeaderTracker(logger);
+    this.#leaders = new LeaderTracker(logger, environment.clock);
     this.discovery = new Discovery(
       {
         connections: this.#connections,

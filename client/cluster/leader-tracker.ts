@@ -1,7 +1,12 @@
 /** The newest leader that a client has heard of, and the explanation when it has none to use. */
+import type { Clock } from '../../common/clock.js';
 import type { Logger } from '../../common/logger.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { LeaderChange, NodeStatus } from '../../proto/node-status.js';
+import { electionMsMax } from '../timing.js';
+
+/** Allows for nodes that start a little later, and for one split vote. */
+const firstElectionMsMax = 2 * electionMsMax;
 
 export interface KnownLeader {
   readonly id?: string;
@@ -20,8 +25,13 @@ export class LeaderTracker {
   /** Replaced with every change, so callers can compare it by identity. */
   leader: KnownLeader = { term: 0 };
   readonly #logger: Logger;
+  readonly #clock: Clock;
+  /** False while a missing leader may be only the first election of a cluster that has just started. */
+  #expectsLeader = false;
+  #firstStatusMs: number | undefined;
 
-  constructor(logger: Logger) {
+  constructor(logger: Logger, clock: Clock) {
+    this.#clock = clock;
     this.#logger = logger;
   }
 
@@ -30,15 +40,26 @@ export class LeaderTracker {
     const known = this.leader;
     if (term < known.term || (term === known.term && known.id !== undefined)) return false;
     this.leader = leader === undefined ? { term } : { id: leader.id, term };
-    if (leader === undefined) this.#logger.warn({ term }, 'the cluster has no leader');
-    else this.#logger.info({ leader: leader.id, term }, 'the cluster has a leader');
+    if (leader !== undefined) {
+      this.#expectsLeader = true;
+      this.#logger.info({ leader: leader.id, term }, 'the cluster has a leader');
+    } else if (this.#expectsLeader) this.#warnOfNoLeader();
     return true;
+  }
+
+  #warnOfNoLeader(): void {
+    this.#logger.warn({ term: this.leader.term }, 'the cluster has no leader');
   }
 
   /** A node that was cut off during its campaign has a later term than the leader, and must not hide it. */
   noteStatus({ role, leader: change }: NodeStatus, leaderStatus: NodeStatus | undefined): void {
     if (this.leader.id === undefined && role === 'leader') this.forget();
     if (change.leader !== undefined || leaderStatus?.role !== 'leader') this.note(change);
+    if (this.#expectsLeader) return;
+    const nowMs = this.#clock.monotonicMs();
+    if (nowMs - (this.#firstStatusMs ??= nowMs) < firstElectionMsMax) return;
+    this.#expectsLeader = true;
+    this.#warnOfNoLeader();
   }
 
   forget(): void {
