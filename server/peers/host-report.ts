@@ -25,6 +25,11 @@ export interface AddressResult {
   readonly problem?: string;
 }
 
+/** The problem of a replica that is not admitted. It cannot tell whether it is new, or has lost its files. */
+export const lostState =
+  'replica has lost its state; unless the log has a quorum without it, recover an intact replica, restore the log ' +
+  'or salvage its stores, and adopt that copy';
+
 export interface ReplicaReport {
   readonly key: string;
   readonly name: string;

@@ -8,6 +8,7 @@ import type { Catalogue, LiveRecord } from '../../log/catalogue.js';
 import { findByName, namedLogsIn, findRecord, heldBy } from '../../log/catalogue.js';
 import { logIdOf, machineLogName } from '../../../proto/machine-log.js';
 import type { HostReport, LeaderReport, ReplicaReport } from '../../peers/host-report.js';
+import { lostState } from '../../peers/host-report.js';
 import { sizeOf } from '../../raft/member-change.js';
 import type { NodeId } from '../../raft/types.js';
 import type { KnownZones } from './known-zones.js';
@@ -144,7 +145,10 @@ export class ClusterReports {
 
   #describeReplica(key: string, node: NodeId): ReplicaInfo {
     const report = this.replicasOf(key).find((replica) => replica.node === node);
-    const { running = false, firstOffset = 0, commitOffset = 0, problem } = report ?? {};
+    const { running = false, firstOffset = 0, commitOffset = 0 } = report ?? {};
+    // A leader admits an empty replica, so there is nothing to recover.
+    const isJoining = report?.problem === lostState && this.leaderOf(key) !== undefined;
+    const problem = isJoining ? 'replica is waiting to join the log' : report?.problem;
     return {
       node,
       running,

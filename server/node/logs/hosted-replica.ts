@@ -6,6 +6,7 @@ import { removeReplica, saveLabel } from '../../identity/replica-label.js';
 import type { Catalogue, LogRecord } from '../../log/catalogue.js';
 import { findByName, findRecord, isLive, isSettled, predates } from '../../log/catalogue.js';
 import type { ReplicaReport } from '../../peers/host-report.js';
+import { lostState } from '../../peers/host-report.js';
 import { CommitConflict } from '../../replica/commit-conflict.js';
 import { isSameRetention } from './catalogue-changes.js';
 import type { ReplicaContext } from './running-replica.js';
@@ -22,10 +23,6 @@ const fullDiskRetryMs = 4000;
 /** The delay doubles with each other failure, because opening a damaged replica can read much of its log. */
 const retryMsMin = 10_000;
 const retryMsMax = 300_000;
-
-const lostState =
-  'replica has lost its state; unless the log has a quorum without it, recover an intact replica, restore the log ' +
-  'or salvage its stores, and adopt that copy';
 
 export interface HostContext extends ReplicaContext {
   /** The cluster's time. */

@@ -67,6 +67,7 @@ for (const size of [1, 3]) {
     const { key } = await site.info('a');
     await loseLogs(site, ...ids);
     t.equal((await site.info('a')).leader, undefined);
+    t.match((await site.info('a')).replicas[0]?.problem, /^replica has lost its state/);
     await t.rejects(recover(site, 'n1'), refusal);
     t.same(site.storedOn(key), ids, 'the replica keeps its key');
     await adopt(site, 'n1', await recover(site, 'n1', { acceptPartial: true }));
@@ -132,4 +133,18 @@ t.test('the store of a shard is removed only while other nodes serve the shard',
   await site.pass(5000);
   t.same(removed, [id]);
   await site.run(host.close());
+});
+
+t.test('the replica of a node that was down at the creation is waiting to join', async (t) => {
+  const site = await LogsCluster.start(3);
+  site.crash('n3');
+  await site.pass(8000);
+  await site.create('a');
+  await site.start('n3');
+  const problems = new Set<string>();
+  for (let turn = 0; turn < 100; turn += 1) {
+    await site.pass(30);
+    for (const { problem } of (await site.info('a')).replicas) if (problem) problems.add(problem);
+  }
+  t.same([...problems], ['replica is waiting to join the log']);
 });
