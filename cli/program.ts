@@ -52,6 +52,7 @@ const groups: Readonly<Record<string, readonly Loader[]>> = {
     ['verify', async () => (await import('./commands/verify.js')).verifyCommand()],
     ['survey', async () => (await import('./commands/survey.js')).surveyCommand()],
     ['recover', async () => (await import('./commands/recover.js')).recoverCommand()],
+    ['reset', async () => (await import('./commands/reset.js')).resetCommand()],
     ['salvage', async () => (await import('./commands/salvage.js')).salvageCommand()],
     ['migrate', async () => (await import('./commands/migrate.js')).migrateCommand()],
   ],

@@ -1,6 +1,6 @@
 /** Reads and changes the catalogue of named logs. Every function takes the view of the default log. */
 import { assert, LogLogError } from '../proto/errors.js';
-import type { ChangeLogsReply, ListLogsReply, LogChange, LogInfo } from '../proto/logs.js';
+import type { ChangeLogsReply, Cut, ListLogsReply, LogChange, LogInfo } from '../proto/logs.js';
 import { machineLogName } from '../proto/machine-log.js';
 import { allLogs, checkLogName } from '../proto/logs.js';
 import { explained, reasonOf, sleep } from '../common/call-scope.js';
@@ -27,6 +27,15 @@ export function listLogs(
     route: route.type === 'any' ? { type: 'any', prefersLeader: true } : route,
     attemptTimeoutMs: attemptMs,
     ask: (service, attempt) => service.listLogs({ linearizable, ...root.identity() }, attempt),
+  });
+}
+
+export function takeCut(root: ClusterView, signal: AbortSignal): Promise<Cut> {
+  return ask(root, signal, {
+    what: 'reading the ends of all logs',
+    route: { type: 'leader' },
+    attemptTimeoutMs: slowAttemptMs,
+    ask: (service, attempt) => service.takeCut(root.identity(), attempt),
   });
 }
 

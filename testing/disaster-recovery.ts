@@ -1,28 +1,20 @@
 /** Backup, restore and recover for a simulated cluster, with the code behind the real commands. */
-import { asLogLogError } from '../proto/errors.js';
 import { batchBytesMax } from '../proto/limits.js';
-import { machineLogName } from '../proto/machine-log.js';
+import { allLogs } from '../proto/logs.js';
 import type { ObjectStore } from '../server/archive/object-store.js';
 import { byName } from '../server/archive/object-store.js';
 import type { LogCopy } from '../server/offline/backup.js';
-import { restoreBackup } from '../server/offline/backup.js';
-import { backUpLog } from '../server/offline/backup-run.js';
-import { recoverNode } from '../server/offline/lineage.js';
+import type { ClusterSource } from '../server/offline/backup-run.js';
+import { runBackup } from '../server/offline/backup-run.js';
 import type { RestoreEnvironment } from '../server/offline/log-sources.js';
-import type { StoredLog } from '../server/offline/named-logs.js';
-import {
-  logLocation,
-  recoverReplica,
-  restoreReplica,
-  storedReplicas,
-} from '../server/offline/named-logs.js';
+import { recoverCluster } from '../server/offline/recover-logs.js';
+import { restoreAll } from '../server/offline/restore-logs.js';
 import type { DiskSnapshot } from './memory-disk.js';
 import { MemoryDisk } from './memory-disk.js';
 import type { SimulatedCluster, SimulatedNode } from './simulated-cluster.js';
 import { clusterName, directory } from './simulated-cluster.js';
 
 const backupDirectory = '/backup';
-const machineLogBackup = logLocation(backupDirectory, machineLogName);
 const never = new AbortController().signal;
 
 /** For `restoreAll`, `verifyAll` and their relatives. */
@@ -59,38 +51,43 @@ function withNestedStores(cluster: SimulatedCluster, url: string): ObjectStore {
   };
 }
 
-/** Returns a new disk with a backup of the node's default log and reserved log. The cluster must be idle. */
+/** Returns a new disk with a backup of the cluster, read from `node`, which must have every log. */
 export async function backUp(cluster: SimulatedCluster, node: SimulatedNode): Promise<MemoryDisk> {
+  const { clock } = cluster;
   const disk = new MemoryDisk();
-  await backUpOne(cluster, node, {}, disk, backupDirectory);
-  const { machines } = await node.service.listLogs({ linearizable: false }, never);
-  if (machines?.id !== undefined)
-    await backUpOne(cluster, node, { clusterId: machines.id }, disk, machineLogBackup);
+  const source = await clock.run(sourceAt(node));
+  const observer = { onCopied: async () => undefined };
+  const { failures } = await clock.run(
+    runBackup({ disk, clock }, source, backupDirectory, 'all', observer),
+  );
+  for (const error of failures.values()) throw error;
   return disk;
 }
 
-async function backUpOne(
-  { clock }: SimulatedCluster,
-  { service }: SimulatedNode,
-  selection: { readonly clusterId?: string },
-  disk: MemoryDisk,
-  destination: string,
-): Promise<void> {
-  const { piece: base, ...log } = await clock.run(
-    service.readBase({ ...selection, position: 0 }, never),
-  );
-  const { end } = await clock.run(service.end({ ...selection, linearizable: false }, never));
-  const copyTo = async (copy: LogCopy): Promise<void> => {
-    for (;;) {
-      const request = { ...selection, offset: copy.endOffset, limit: batchBytesMax, waitMs: 0 };
-      const { batches } = await service.read(request, never);
-      if (batches.length === 0) return;
-      await copy.append(batches);
-    }
+async function sourceAt({ id, service }: SimulatedNode): Promise<ClusterSource> {
+  const { clusterId } = await service.readBase({ position: 0 }, never);
+  const logs = allLogs(await service.listLogs({ linearizable: false }, never));
+  return {
+    clusterId,
+    lineage: undefined,
+    site: { host: id, type: 'cluster', location: id },
+    members: [],
+    listLogs: async () => logs.map(({ name }) => name),
+    takeCut: () => service.takeCut({}, never),
+    async describe(name) {
+      const selection = { clusterId: logs.find((log) => log.name === name)?.id ?? '' };
+      const { piece: base, ...log } = await service.readBase({ ...selection, position: 0 }, never);
+      const { end } = await service.end({ ...selection, linearizable: false }, never);
+      const copyTo = async (copy: LogCopy, until: number): Promise<void> => {
+        for (let offset = copy.endOffset; offset < until; offset = copy.endOffset) {
+          const request = { ...selection, offset, limit: batchBytesMax, waitMs: 1000 };
+          const { batches } = await service.read(request, never);
+          if (batches.length > 0) await copy.append(batches.subarray(0, until - offset));
+        }
+      };
+      return { ...log, base, end, reclaimed: undefined, copyTo };
+    },
   };
-  const source = { ...log, base, end, reclaimed: undefined, copyTo };
-  const claim = { mayExtend: true, mayReturn: false };
-  await clock.run(backUpLog({ disk, clock }, destination, async () => source, claim));
 }
 
 /** Stops every node and restores the backup as `node`. */
@@ -99,73 +96,20 @@ export async function restore(
   node: SimulatedNode,
   disk: MemoryDisk,
 ): Promise<void> {
-  const { clock, random } = cluster;
   await cluster.close();
   node.disk = disk;
-  const environment = { disk, clock, random };
-  const names = { id: node.id, clusterName };
-  await clock.run(restoreBackup(environment, backupDirectory, directory, names));
-  if (!hasFilesIn(disk, machineLogBackup)) return;
-  await clock.run(
-    restoreReplica(environment, directory, machineLogName, async (replica) => ({
-      endOffset: await restoreBackup(environment, machineLogBackup, replica, names),
-    })),
-  );
-  await adoptMachineLog(cluster, node);
+  const request = { source: backupDirectory, data: directory, id: node.id, clusterName };
+  const onFailure = ({ error }: { readonly error: unknown }): never => {
+    throw error;
+  };
+  await cluster.clock.run(restoreAll(offlineEnvironment(cluster, disk), request, { onFailure }));
 }
 
 /** Stops every node and makes `node` the only member. */
 export async function recover(cluster: SimulatedCluster, node: SimulatedNode): Promise<void> {
-  const { clock, random } = cluster;
   await cluster.close();
-  const environment = { disk: node.disk, clock, random };
-  const replica = await findMachineLog(cluster, node);
-  if (replica !== undefined)
-    await clock.run(recoverReplica(environment, directory, replica, { id: node.id, clusterName }));
-  await clock.run(recoverNode(environment, directory, node.id, clusterName));
-  await adoptMachineLog(cluster, node);
-}
-
-/** As the commands do, runs a restored or recovered node once, out of the reach of clients, to register its reserved log. */
-export async function adoptMachineLog(
-  cluster: SimulatedCluster,
-  node: SimulatedNode,
-): Promise<void> {
-  const { clock } = cluster;
-  const { key, isRegistered } = (await findMachineLog(cluster, node)) ?? {};
-  if (key === undefined || isRegistered === true) return;
-  const { address } = node;
-  node.address = `${address}-unreachable`;
-  await startAlone(cluster, node);
-  const list = () => clock.run(node.service.listLogs({ linearizable: true }, never));
-  await cluster.until('the adoption of the reserved log', async () => {
-    const { machines } = await list();
-    if (machines?.key === key) return machines.state === 'ready';
-    const change = { type: 'adopt', key, ...(machines && { replaces: machines.key }) } as const;
-    await clock.run(node.service.changeLogs({ change }, never)).catch((error: unknown) => {
-      // The replica has not elected itself yet, or the disk is full.
-      if (asLogLogError(error).retry === 'no') throw error;
-    });
-    return false;
-  });
-  await clock.run(node.stop());
-  node.address = address;
-}
-
-/** Prefers a restored copy to the replica that it is to replace. */
-async function findMachineLog(
-  { clock }: SimulatedCluster,
-  { disk }: SimulatedNode,
-): Promise<StoredLog | undefined> {
-  if (!hasFilesIn(disk, `${directory}/logs`)) return undefined;
-  const replicas = await clock.run(storedReplicas(disk, directory));
-  const copies = replicas.filter(({ name }) => name === machineLogName);
-  return copies.find(({ isRegistered }) => !isRegistered) ?? copies[0];
-}
-
-/** Unlike a disk operation, this draws no delay. */
-function hasFilesIn(disk: MemoryDisk, parent: string): boolean {
-  return disk.files().some(({ path }) => path.startsWith(`${parent}/`));
+  const request = { data: directory, id: node.id, clusterName };
+  await cluster.clock.run(recoverCluster(offlineEnvironment(cluster, node.disk), request));
 }
 
 /** Starts a restored or recovered node. */

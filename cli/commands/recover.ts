@@ -5,27 +5,21 @@ import { join } from 'node:path';
 import { systemClock, systemRandom } from '../../common/system.js';
 import { findShardStore } from './salvage/stored-state.js';
 import { LogLogError } from '../../proto/errors.js';
-import { isMachineLog, machineLogName } from '../../proto/machine-log.js';
+import { machineLogName } from '../../proto/machine-log.js';
 import type {
   RecoverableLog,
   Recovered,
-  ReplicaRecoverOptions,
-  StoredLog,
+  RecoveredReplica,
+  RecoveryObserver,
+  RecoveryRequest,
 } from '../../server/index.js';
 import {
   archiveEndIfAhead,
   describeMissing,
-  inspectForRecovery,
-  machineLogToRecover,
-  planRecovery,
-  recoverNode,
-  recoverReplica,
-  retireForeignReplicas,
-  selectLog,
-  storedReplicas,
-  systemDisk,
-  whileLocked,
+  recoverCluster,
+  recoverNamedLog,
   withStore,
+  systemDisk,
 } from '../../server/index.js';
 import type { JsonOption } from '../shared/command-options.js';
 import { examples, jsonOption, withinDeadline } from '../shared/command-options.js';
@@ -64,7 +58,7 @@ export function recoverCommand(): Command {
       'After a permanent loss of quorum, make a stopped node the only member of its cluster. ' +
         'Entries stored only on other nodes are lost, even if they were acknowledged, and those ' +
         "nodes can rejoin only with empty data directories. Use 'loglog survey' to choose the " +
-        'node. Streams, keys, jobs, state machines and the named logs on the same nodes are recovered and adopted with the default log. If ' +
+        'node. Streams, keys, jobs, state machines and the named logs on the same nodes are recovered with the default log. If ' +
         'others depend on other nodes, the command lists them and exits with status 3.',
     )
     .requiredOption('--data <directory>', 'data directory of the surviving node', parsePath)
@@ -76,7 +70,7 @@ export function recoverCommand(): Command {
     )
     .addOption(selectionOption())
     .addOption(
-      allOption('recover every replica on this node, also of healthy logs, for you to adopt'),
+      allOption('recover every replica on this node, also of logs that other nodes could continue'),
     )
     .addOption(jsonOption())
     .addHelpText(
@@ -95,134 +89,60 @@ export function recoverCommand(): Command {
     });
 }
 
-interface RecoveredReplica extends Recovered {
-  readonly log: string;
-  readonly key: string;
-}
-
-interface RecoveredLogs {
-  /** Includes the reserved log. */
-  readonly named: readonly RecoveredReplica[];
-  /** The named logs that depend on other nodes. */
-  readonly others: readonly string[];
-  /** Whether the catalogue lists a reserved log that this node cannot recover. */
-  readonly lacksMachines?: boolean;
-}
-
-/** The default log comes last: its voters tell which named logs are lost, also when an interrupted command is repeated. */
 async function recover(options: RecoverCommandOptions): Promise<void> {
   const { data, id, acceptLossOf: clusterName, acceptPartial, log, all, json } = options;
   await access(data);
+  const request: RecoveryRequest = {
+    data,
+    id,
+    clusterName,
+    acceptPartial,
+    findStore: (logId) => findShardStore(data, logId),
+    namedLogs: log === defaultLog ? 'none' : all ? 'all' : 'lost',
+  };
   const failures = new LogFailures();
-  const { named, others, lacksMachines } = await whileLocked(systemDisk, data, () =>
-    recoverNamedLogs(options, failures),
-  );
-  if (namedLogOf(options) === undefined)
-    await report(await recoverNode(environment, data, id, clusterName, { acceptPartial }), options);
-  for (const each of named) await report(each, options);
-  // This loads the state machines, which --help does not need.
-  const { adoptMachineLog, adoptReplicas } = await import('../../embed/restored.js');
-  const node = { data, id, clusterName };
-  const adopts = log === undefined && !all;
-  const adopted = named.filter((each) => adopts || (all && each.log === machineLogName));
-  if (adopted.length > 0 || lacksMachines) {
-    const keys = adopted.map(({ key }) => key);
-    await adoptReplicas(node, keys, { givesUpMachines: lacksMachines, onWarning: warn });
+  const observer: RecoveryObserver = {
+    onPlanned: (logs) => compareWithArchives(logs, options),
+    onFailure: (failure) => failures.add(failure.log, failure.error),
+    onWarning: warn,
+  };
+  const wanted = namedLogOf(options);
+  if (wanted !== undefined) {
+    const result = await recoverNamedLog(environment, request, wanted, observer);
+    await report(result.recovered, options);
+    if (!json && !result.isRegistered) await printLines(adoptionAdvice(result.recovered.log));
+    return;
   }
-  const isAdopted =
-    log === undefined ||
-    ([defaultLog, machineLogName].includes(log) && (await adoptMachineLog(node)));
-  const first = named.find((each) => each.log !== machineLogName || !isAdopted);
-  if (first !== undefined) {
-    const next = adopts
-      ? "the named logs are adopted; after adding nodes, replicate them with 'loglog logs rebalance'"
-      : adoptionAdvice(all ? '--all' : first.log);
-    if (!json) await printLines(next);
-  }
-  const remaining = others.length === 0 ? undefined : await remainingError(data, others);
+  const { defaultLog: root, named, others } = await recoverCluster(environment, request, observer);
+  for (const each of [root, ...named]) await report(each, options);
+  if (!json && named.some((each) => each.log !== machineLogName))
+    await printLines("after adding nodes, replicate the named logs with 'loglog logs rebalance'");
+  const remaining = others.length === 0 ? undefined : remainingError(others);
   const remedy = 'see the warnings above, and repeat the command for each with --log NAME';
   failures.check('recover', remaining === undefined ? remedy : `${remedy}; ${remaining.message}`);
   if (remaining !== undefined) throw remaining;
 }
 
-/** A run that is interrupted during the adoption leaves copies that look like restored ones, so the operator must adopt them. */
-async function remainingError(data: string, names: readonly string[]): Promise<LogLogError> {
-  const copies = (await storedReplicas(systemDisk, data)).flatMap(({ name, isRegistered }) =>
-    !isRegistered && names.includes(name) ? [name] : [],
-  );
-  const adoption =
-    `this node has unregistered copies of ${copies.join(', ')}; if an interrupted recovery has left them, ` +
-    "start the node and run 'loglog logs adopt NAME --replace' for each; for other logs, ";
+function remainingError(names: readonly string[]): LogLogError {
   const message =
     `the default log is recovered, but these logs depend on other nodes and were left unchanged: ${names.join(', ')}; ` +
-    (copies.length === 0 ? '' : adoption) +
     "continue, and if 'loglog health' then finds one without a leader, recover or restore it with --log NAME; " +
     `a script that handles the named logs itself can pass --log ${defaultLog}`;
   return new LogLogError('UNAVAILABLE', message);
 }
 
-/** First checks the default log, if it is selected, and every archive. The caller holds the lock. */
-async function recoverNamedLogs(
-  options: RecoverCommandOptions,
-  failures: LogFailures,
-): Promise<RecoveredLogs> {
-  const { data, id, acceptLossOf: clusterName, acceptPartial, log, all } = options;
-  const replicas = await storedReplicas(systemDisk, data);
-  const wanted = namedLogOf(options);
-  if (wanted !== undefined) {
-    const replica = selectLog(replicas, wanted, data);
-    const inspected = await inspectOne(replica, options);
-    if (isMachineLog(replica.name) && inspected.hasData && inspected.role?.holds !== 'machines')
-      throw new LogLogError(
-        'OFFSET_TRIMMED',
-        `${replica.location} has only a part of the records that a migration was copying; recover another node`,
-      );
-    await compareWithArchive(inspected, replica.name, options);
-    return { named: [await recoverOne(replica, options)], others: [] };
-  }
-  const root = await inspectForRecovery(environment, data, { id, clusterName, acceptPartial });
-  await compareWithArchive(root, undefined, options);
-  if (log === defaultLog) return { named: [], others: [] };
-  const { lost, others } = planRecovery(id, root, replicas);
-  const machines = await machineLogToRecover(environment, root, replicas, replicaOptions(options));
-  if (machines !== undefined)
-    await compareWithArchive(await inspectOne(machines, options), machineLogName, options);
-  const selected = all ? replicas.filter(({ name }) => name !== machineLogName) : lost;
-  await compareWithArchives(selected, options);
-  const named = machines === undefined ? [] : [await recoverOne(machines, options)];
-  const lacksMachines =
-    machines === undefined && root.catalogue.some(({ name }) => name === machineLogName);
-  for (const replica of selected) {
-    try {
-      named.push(
-        await recoverOne(all ? selectLog(replicas, replica.name, data) : replica, options),
-      );
-    } catch (error) {
-      if (isDiskFull(error)) throw error;
-      failures.add(replica.name, error);
-    }
-  }
-  const isHeld = (name: string): boolean => replicas.some((replica) => replica.name === name);
-  // A damaged replica would stop the node. Its files are kept.
-  if (lacksMachines)
-    await retireForeignReplicas(systemDisk, { data, catalogue: [] }, machineLogName);
-  return { named, lacksMachines, others: all ? others.filter((name) => !isHeld(name)) : others };
-}
-
-/** Once the default log is recovered, a repeated command no longer selects these logs, so they must be refused before that. */
+/** The named logs of a cluster are refused together, so that the operator sees every restore that is needed. */
 async function compareWithArchives(
-  replicas: readonly StoredLog[],
+  logs: ReadonlyMap<string | undefined, RecoverableLog>,
   options: RecoverCommandOptions,
 ): Promise<void> {
   const behind: string[] = [];
-  for (const replica of replicas) {
-    // The recovery of the replica reports the same failure.
-    const log = await inspectOne(replica, options).catch(() => undefined);
-    const end = log && (await refusedArchiveEnd(log, options));
-    if (log === undefined || end === undefined) continue;
-    behind.push(
-      `--log ${replica.name} --lineage ${log.lineage} (ends at ${end}, not ${log.endOffset})`,
-    );
+  for (const [name, log] of logs) {
+    const end = await refusedArchiveEnd(log, options);
+    if (end === undefined) continue;
+    if (name === undefined || name === machineLogName || logs.size === 1)
+      throw archiveAheadError(name, log, end);
+    behind.push(`--log ${name} --lineage ${log.lineage} (ends at ${end}, not ${log.endOffset})`);
   }
   if (behind.length === 0) return;
   throw new LogLogError(
@@ -230,26 +150,6 @@ async function compareWithArchives(
     'the archive of named logs is ahead of this node, and nothing was changed; to give up what only the archive has, add --accept-partial; ' +
       `to keep that, add it too, and then restore the archive with ${behind.join(', and with ')}`,
   );
-}
-
-function replicaOptions(options: RecoverCommandOptions): ReplicaRecoverOptions {
-  const { data, id, acceptLossOf: clusterName, acceptPartial } = options;
-  return { id, clusterName, acceptPartial, findStore: (logId) => findShardStore(data, logId) };
-}
-
-function inspectOne(replica: StoredLog, options: RecoverCommandOptions): Promise<RecoverableLog> {
-  return inspectForRecovery(environment, replica.location, replicaOptions(options));
-}
-
-async function recoverOne(
-  replica: StoredLog,
-  options: RecoverCommandOptions,
-): Promise<RecoveredReplica> {
-  const given = replicaOptions(options);
-  return {
-    log: replica.name,
-    ...(await recoverReplica(environment, options.data, replica, given)),
-  };
 }
 
 async function report(
@@ -262,13 +162,9 @@ async function report(
   for (const reason of describeMissing(recovered)) warn(reason);
 }
 
-function isDiskFull(error: unknown): error is LogLogError {
-  return error instanceof LogLogError && error.code === 'RESOURCE_EXHAUSTED';
-}
-
 /** A stopped node cannot be trimmed, and it may hold the only copy of the log. */
 function withSpaceAdvice(error: unknown, data: string): unknown {
-  if (!isDiskFull(error)) return error;
+  if (!(error instanceof LogLogError) || error.code !== 'RESOURCE_EXHAUSTED') return error;
   const message =
     `the disk is full (${error.message}); free ${advisedFreeMiB} MiB per log without deleting anything in ${data}, ` +
     'or copy that directory to a larger volume and pass the copy as --data; then repeat this command';
@@ -297,21 +193,18 @@ async function refusedArchiveEnd(
   return acceptPartial ? undefined : end;
 }
 
-async function compareWithArchive(
-  log: RecoverableLog,
+function archiveAheadError(
   name: string | undefined,
-  options: RecoverCommandOptions,
-): Promise<void> {
-  const { archiveUrl: url, lineage, endOffset } = log;
-  const end = await refusedArchiveEnd(log, options);
-  if (end === undefined) return;
+  { archiveUrl: url, lineage, endOffset }: RecoverableLog,
+  end: number,
+): LogLogError {
   const remedy =
     name === undefined
       ? `run 'loglog restore ${url} --lineage ${lineage}' with a new --data`
       : name === machineLogName
         ? `recover with --log ${defaultLog}, and restore the archive with --log ${name} --lineage ${lineage}`
         : `restore the archive with --log ${name} --lineage ${lineage}`;
-  throw new LogLogError(
+  return new LogLogError(
     'CHANGE_REJECTED',
     `the archive of ${subjectOf(name)} ends at ${end} and is ahead of this node, whose log ends at ${endOffset} and is unchanged` +
       `; to keep what only the archive has, ${remedy}; to give that up, add --accept-partial`,

@@ -37,7 +37,7 @@ interface RestoreCommandOptions extends JsonOption, LogSelection {
   readonly acceptPartial?: true;
   readonly lineage?: number;
   readonly from?: number;
-  readonly until?: { readonly point: RestorePoint; readonly text: string };
+  readonly until?: { readonly point: RestorePoint | 'cut' | 'end'; readonly text: string };
 }
 
 export function restoreCommand(): Command {
@@ -60,9 +60,12 @@ export function restoreCommand(): Command {
       'name of the new cluster (default: LOGLOG_CLUSTER_NAME, that of the backup, or loglog)',
     )
     .option(
-      '--until <offset|time>',
-      'restore an archive up to an offset, an ISO 8601 time or an age such as 10m',
-      (text) => ({ point: parseRestorePoint(text), text }),
+      '--until <point>',
+      "restore an archive up to an offset, an ISO 8601 time or an age such as 10m; or any source up to its newest cut with 'cut', or each log as far as it goes with 'end'",
+      (text) => ({
+        point: text === 'cut' || text === 'end' ? text : parseRestorePoint(text),
+        text,
+      }),
     )
     .option(
       '--from <offset>',
@@ -96,8 +99,7 @@ async function restore(source: string, options: RestoreCommandOptions): Promise<
   const owner = await prepareDestination(source, request.data);
   const beforeOpening = (): Promise<void> => handOver(request.data, owner);
   // These load the state machines, which --help does not need.
-  const { adoptMachineLog, restoreDirectory, restoreRoutes } =
-    await import('../../embed/restored.js');
+  const { restoreDirectory, restoreRoutes } = await import('../../embed/restored.js');
   const { reportDirectory, reportLog } = await import('./restore/report.js');
   const failures = new LogFailures();
   const observer: RestoreObserver = {
@@ -107,19 +109,22 @@ async function restore(source: string, options: RestoreCommandOptions): Promise<
   };
   if (log !== undefined) {
     await (await import('../../embed/directory/stopped.js')).checkCurrent(request.data);
-    await restoreNamedLog(sourceEnvironment, request, log, {
-      ...observer,
-      onRestored: (stored, result) => reportLog(options, request, stored, result),
-    });
-    const isAdopted = log === machineLogName && (await adoptMachineLog(request));
-    if (isAdopted) await restoreRoutes(request, warn);
+    const result = await restoreNamedLog(sourceEnvironment, request, log, observer);
+    await reportLog(options, request, { name: log, location: result.location }, result.restored);
+    if (result.isRegistered) await restoreRoutes(request, warn);
     await beforeOpening();
-    if (!json && !isAdopted) await printLines(adoptionAdvice(log));
+    if (!json && !result.isRegistered) await printLines(adoptionAdvice(log));
     return;
   }
   const outcome = await restoreDirectory(
     sourceEnvironment,
-    { ...request, namedLogs: namedLogsOf(options), acceptPartial, beforeOpening },
+    {
+      ...request,
+      keepsNamedLogs: options.log === defaultLog,
+      untilText: options.until?.text,
+      acceptPartial,
+      beforeOpening,
+    },
     observer,
   );
   if (!acceptPartial)
@@ -127,28 +132,22 @@ async function restore(source: string, options: RestoreCommandOptions): Promise<
       'restore',
       'see the warnings above, and repeat the command; to start without those logs, repeat it with --accept-partial',
     );
-  await reportDirectory(options, request, outcome, origin?.lastTimeMs);
-}
-
-function namesNode({ data, id, clusterName }: RestoreCommandOptions): boolean {
-  return ![data, id, clusterName].includes(undefined);
-}
-
-/** Scripts for releases before 0.13.0 named a member without replicas to select the default log. They must not replace the others. */
-function namedLogsOf(options: RestoreCommandOptions): NonNullable<RestoreRequest['namedLogs']> {
-  if (options.log === defaultLog) return 'none';
-  return namesNode(options) && !options.all ? 'unless-remote' : 'all';
+  await reportDirectory(options, request, outcome);
 }
 
 async function checkArguments(source: string, options: RestoreCommandOptions): Promise<void> {
   const { log, from, until } = options;
-  if (namedLogOf(options) !== undefined && !namesNode(options))
+  const { data, id, clusterName } = options;
+  if (namedLogOf(options) !== undefined && [data, id, clusterName].includes(undefined))
     throw invalid('--log NAME requires --data, --id and --cluster-name');
-  for (const flag of ['until', 'from', 'lineage'] as const) {
-    if (options[flag] !== undefined && !isUrl(source))
+  if (until?.point === 'cut' && log !== undefined)
+    throw invalid('a cut belongs to all logs; omit --until cut or --log');
+  const point = typeof until?.point === 'object' ? until.point : undefined;
+  for (const [flag, value] of Object.entries({ until: point, from, lineage: options.lineage })) {
+    if (value !== undefined && !isUrl(source))
       throw invalid(`--${flag} requires an archive URL (s3:// or file://)`);
   }
-  const hasOffset = (from ?? until?.point.offset) !== undefined;
+  const hasOffset = (from ?? point?.offset) !== undefined;
   if (log === undefined && hasOffset && (await logsIn(source)).length > 0) {
     throw invalid(
       `an offset belongs to one log; to restore all logs, omit --from and give --until as a time; for the default log alone, add --log ${defaultLog}, and for streams, keys, jobs and state machines, --log ${machineLogName}`,
@@ -186,7 +185,8 @@ function requestOf(
     clusterName,
     ...(lineage !== undefined && { lineage }),
     ...(from !== undefined && { from }),
-    ...(until && { until: until.point, untilText: until.text }),
+    ...(until &&
+      (typeof until.point === 'string' ? { upTo: until.point } : { until: until.point })),
   };
 }
 
@@ -198,6 +198,6 @@ export function parseRestorePoint(input: string): RestorePoint {
   if (timeMs !== undefined) return { timeMs };
   throw new LogLogError(
     'CONFIG_INVALID',
-    `invalid --until '${text}': use an offset, an age (10m) or an ISO 8601 time (2026-01-31T12:00Z)`,
+    `invalid --until '${text}': use an offset, an age (10m), an ISO 8601 time (2026-01-31T12:00Z), cut or end`,
   );
 }

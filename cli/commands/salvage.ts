@@ -4,8 +4,10 @@ import { parsePath } from '../../common/paths.js';
 import { printable } from '../../common/printable.js';
 import type { Salvaged } from './salvage/salvage-logs.js';
 import { salvage } from './salvage/salvage-logs.js';
+import { environment } from './salvage/seeds.js';
 import { LogLogError } from '../../proto/errors.js';
 import { machineLogName } from '../../proto/machine-log.js';
+import { registerMachineLog, systemDisk, whileLocked } from '../../server/index.js';
 import type { JsonOption } from '../shared/command-options.js';
 import { examples, jsonOption, parseBytes, parseLogName } from '../shared/command-options.js';
 import { adoptionAdvice } from '../shared/log-selection.js';
@@ -25,7 +27,7 @@ export function salvageCommand(): Command {
     .description(
       'Create a single-node cluster with the content of the given stores: streams and jobs in the data ' +
         'directory of a stopped node, and the directories or SQLite databases of your own state machines. ' +
-        'The shards in streams/shards are included. If --data is the directory of a stopped node, rebuild ' +
+        'The shards in streams/shards are included, and so are the replicas in the directory logs of --data. If --data is the directory of a stopped node, rebuild ' +
         'the shards or named logs of the given stores there instead, or with --log _machines that log. Other entries and cursors are not ' +
         'included. The content of the stores is not changed. After an interruption, run the command again.',
     )
@@ -66,17 +68,16 @@ export function salvageCommand(): Command {
           omitted.push(...logs);
         },
       });
-      // This loads the state machines, which --help does not need.
-      const { adoptMachineLog } = await import('../../embed/restored.js');
       const isAdopted =
-        log === machineLogName && (await adoptMachineLog({ data, id, clusterName }));
+        log === machineLogName &&
+        (await whileLocked(systemDisk, data, () => registerMachineLog(environment, data)));
       await printLines(
         ...(json
           ? salvaged.map((each) => JSON.stringify(each))
           : [...salvaged.map(salvagedLine), ...(isAdopted ? [] : nextSteps(salvaged, options))]),
       );
       if (omitted.length === 0) return;
-      const message = `the new cluster in ${data} can start, but lacks the shards ${omitted.join(', ')}; follow the warnings above, or continue without them`;
+      const message = `the new cluster in ${data} can start, but lacks the logs ${omitted.join(', ')}; follow the warnings above, or continue without them`;
       throw new LogLogError('UNAVAILABLE', message);
     });
 }
@@ -96,8 +97,7 @@ function nextSteps(
   const lost = 'entries that are not commands of these machines, and cursors, were not salvaged';
   if (named.length === salvaged.length) return [lost, adoptionAdvice('--all')];
   return [
-    `${lost}; neither were named logs other than shards`,
+    `${lost}; neither were named logs without a replica in ${data}, other than shards`,
     `start the node with --id ${id} --cluster-name ${clusterName} --data ${data}, and your own machines with empty stores`,
-    ...(named.length > 0 ? ["then run 'loglog logs adopt --all --replace'"] : []),
   ];
 }

@@ -36,6 +36,13 @@ export function guardCatalogue(service: CatalogueService, principal: Principal):
   };
   return {
     listLogs,
+    async takeCut(request, signal) {
+      const { rules } = principal.demand('takeCut', loglogMethods.takeCut.right, defaultLog);
+      const { logs } = await service.takeCut(request, signal);
+      return {
+        logs: logs.filter(({ name }) => name === undefined || seesLog(rules, permissionName(name))),
+      };
+    },
     async changeLogs(request, signal) {
       const { rules } = principal.demand('changeLogs');
       const { change } = request;

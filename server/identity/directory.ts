@@ -375,6 +375,14 @@ async function hasLog(disk: Disk, directory: string): Promise<boolean> {
   return (await disk.list(segmentsIn(directory))).length > 0;
 }
 
+/** Whether an empty data directory may have this file. */
+export function isIgnoredFile(name: string): boolean {
+  return (
+    isPlaceholder(name) ||
+    /^lock\.(sibling|[0-9a-f]{16})$|^(socket|disk-id)$|\.unfinished$/.test(name)
+  );
+}
+
 /** `known` may be there. Throws DIRECTORY_NOT_EMPTY. */
 export async function checkEmpty(
   disk: Disk,
@@ -382,12 +390,7 @@ export async function checkEmpty(
   known: ReadonlySet<string>,
 ): Promise<void> {
   const names = await disk.list(directory);
-  const stranger = names.find(
-    (name) =>
-      !known.has(name) &&
-      !isPlaceholder(name) &&
-      !/^lock\.(sibling|[0-9a-f]{16})$|^(socket|disk-id)$|\.unfinished$/.test(name),
-  );
+  const stranger = names.find((name) => !known.has(name) && !isIgnoredFile(name));
   if (stranger === undefined) return;
   if (
     names.includes('n1') &&

@@ -10,6 +10,8 @@ import type { NodeId } from '../raft/types.js';
 /** A node that misses more deletions than this reports its leftover replicas as unregistered. */
 export const tombstonesMax = 1024;
 
+export const replicaCountDefault = 3;
+
 const liveStates = ['creating', 'ready', 'moving'] as const;
 const states = [...liveStates, 'deleted', 'replaced'] as const;
 
@@ -91,6 +93,14 @@ export function heldBy(catalogue: Catalogue, node: NodeId): LiveRecord[] {
 /** Without the reserved log, which no operator places and no limit counts. */
 export function namedLogsIn(catalogue: Catalogue): LiveRecord[] {
   return catalogue.filter(isLive).filter(({ name }) => name !== machineLogName);
+}
+
+/** The logs that can have entries, sorted by name. */
+export function logsInCatalogue(catalogue: Catalogue): LiveRecord[] {
+  return catalogue
+    .filter(isLive)
+    .filter(({ state }) => state !== 'creating')
+    .toSorted((a, b) => (a.name < b.name ? -1 : 1));
 }
 
 /** The ID by which requests select the log; undefined until it has been bootstrapped. */

@@ -1,12 +1,11 @@
 /**
- * Creates a single-node cluster from an archive. The newest base and the batches after it are
+ * Copies one log from an archive. The newest base and the batches after it are
  * downloaded; the node reads older segments from the archive. The archive is not modified.
  */
 import { printable } from '../../common/printable.js';
 import { batchEnd } from '../../proto/batch.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { ObjectStore } from '../archive/object-store.js';
-import { checkName } from '../settings/options.js';
 import { isProtected } from '../log/cursors.js';
 import type { LogState } from '../log/log-state.js';
 import type { ArchiveSource } from './archive-source.js';
@@ -14,11 +13,9 @@ import { ArchiveGap, downloadAfter } from './archived-batches.js';
 import { chooseLineage } from './archived-lineages.js';
 import type { ArchivedBase, ArchivedLog } from './archived-log.js';
 import { BadObject } from './archived-log.js';
+import type { RestoredCopy, RestoredEnd } from './backup.js';
 import { LogCopy } from './backup.js';
-import type { LineageEnvironment } from './lineage.js';
-import { beginRestoredLineage } from './lineage.js';
-import type { RestoreTarget } from './restore-directory.js';
-import { inRestoreDirectory } from './restore-directory.js';
+import type { OfflineEnvironment } from './offline-log.js';
 import type { OnProgress } from './verify-directory.js';
 
 /** A batch is restored if it ends at or before `offset`, and was written at or before `timeMs`. */
@@ -27,7 +24,7 @@ export interface RestorePoint {
   readonly timeMs?: number;
 }
 
-export interface RestoreOptions extends RestoreTarget<Restored> {
+export interface RestoreOptions {
   /** Required if the archive contains several lineages. */
   readonly lineage?: number;
   /** Tells apart logs that had the same name. */
@@ -35,60 +32,53 @@ export interface RestoreOptions extends RestoreTarget<Restored> {
   /** Gives up the log before the first base at or after this offset. */
   readonly from?: number;
   readonly until?: RestorePoint;
+  /** Where a cut ends the log. Unlike `until`, it is so recent that the archive must have all that the log needs there. */
+  readonly cut?: { readonly end: number };
   readonly onProgress?: OnProgress;
 }
 
-export interface Restored {
+export interface Restored extends RestoredEnd {
   readonly firstOffset: number;
   /** The log before this offset was not downloaded. */
   readonly localOffset: number;
-  readonly endOffset: number;
-  /** When the last restored batch was written. */
-  readonly lastTimeMs: number;
   /** The lineage that was restored. The new cluster has another. */
   readonly sourceLineage: number;
 }
 
 /** Throws DATA_CORRUPT for a gap or a corrupt object; the message says how to restore the rest. */
-export async function restoreArchive(
-  environment: LineageEnvironment & Pick<ArchiveSource, 'onRetry'>,
+export async function copyFromArchive(
+  environment: OfflineEnvironment & Pick<ArchiveSource, 'onRetry'>,
   store: ObjectStore,
   directory: string,
   options: RestoreOptions,
-): Promise<Restored> {
-  const { id, clusterName } = options;
-  checkName('id (--id)', id);
-  checkName('clusterName (--cluster-name)', clusterName);
+): Promise<RestoredCopy<Restored>> {
   const log = await chooseLineage({ ...environment, store }, options.lineage, options.clusterId);
   const manifest = await log.manifest();
   await log.refresh();
-  const base = await chooseBase(log, options);
+  const { cut } = options;
+  if (cut !== undefined && cut.end > log.end) {
+    const reason = `${log.url} ends at ${log.end}, but its cut is at ${cut.end}`;
+    throw new LogLogError('DATA_CORRUPT', `${reason}; to restore what it has, add --until end`);
+  }
+  const limited = cut === undefined ? options : { ...options, until: { offset: cut.end } };
+  const base = await chooseBase(log, limited);
   const localOffset = base.state.endOffset;
-  return inRestoreDirectory(environment.disk, directory, async () => {
-    const source = { ...manifest, firstOffset: localOffset, base: base.bytes };
-    const copy = await LogCopy.openRestored(environment, directory, source);
-    try {
-      await copyBatches(log, copy, options);
-    } finally {
-      await copy.close();
-    }
-    const { state } = copy;
-    const { endOffset, lastTimeMs } = state;
-    if (endOffset === 0) throw beforeStart(log, 0);
-    const start = await coldStart(log, state, localOffset, options);
-    const { lineage } = log.names;
-    const archive = { url: store.url, lineage, start, evict: null };
-    const firstOffset = Math.max(start, state.trim?.offset ?? 0);
-    const restored = { firstOffset, localOffset, endOffset, lastTimeMs, sourceLineage: lineage };
-    await options.beforeCompletion?.(state, restored);
-    await beginRestoredLineage(
-      environment,
-      directory,
-      { ...manifest, clusterName, nodeId: id },
-      { archive, completesUpgrade: options.completesUpgrade },
-    );
-    return restored;
-  });
+  const source = { ...manifest, firstOffset: localOffset, base: base.bytes };
+  const copy = await LogCopy.openRestored(environment, directory, source);
+  try {
+    await copyBatches(log, copy, limited);
+  } finally {
+    await copy.close();
+  }
+  const { state } = copy;
+  const { endOffset, lastTimeMs } = state;
+  if (endOffset === 0) throw beforeStart(log, 0);
+  const start = await coldStart(log, state, localOffset, options);
+  const { lineage } = log.names;
+  const archive = { url: store.url, lineage, start, evict: null };
+  const firstOffset = Math.max(start, state.trim?.offset ?? 0);
+  const result = { firstOffset, localOffset, endOffset, lastTimeMs, sourceLineage: lineage };
+  return { manifest, state, firstOffset, archive, result };
 }
 
 /** The state at the end of a lineage. Throws DATA_CORRUPT. */

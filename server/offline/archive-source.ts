@@ -1,8 +1,9 @@
 /** Every request of `restore` and `verify` to an object store. Throttling and short outages must not fail them. */
 import type { Clock } from '../../common/clock.js';
 import { LogLogError } from '../../proto/errors.js';
-import type { ByteRange, ObjectStore, StoredObject } from '../archive/object-store.js';
+import type { ByteRange, ObjectStore, OpenStore, StoredObject } from '../archive/object-store.js';
 import { isOutage } from '../archive/object-store.js';
+import type { OfflineEnvironment } from './offline-log.js';
 
 const retryDelaysMs = [1000, 2000, 4000, 8000, 16_000] as const;
 
@@ -11,6 +12,24 @@ export interface ArchiveSource {
   readonly clock: Clock;
   readonly signal?: AbortSignal;
   readonly onRetry?: (error: LogLogError, delayMs: number) => void;
+}
+
+export interface SourceEnvironment extends OfflineEnvironment, Omit<ArchiveSource, 'store'> {
+  readonly openStore: OpenStore;
+}
+
+/** Closes the store when `work` ends. */
+export async function withArchive<T>(
+  environment: SourceEnvironment,
+  url: string,
+  work: (source: ArchiveSource) => Promise<T>,
+): Promise<T> {
+  const store = await environment.openStore(url);
+  try {
+    return await work({ ...environment, store });
+  } finally {
+    store.close();
+  }
 }
 
 export function listObjects(source: ArchiveSource, prefix: string): Promise<StoredObject[]> {

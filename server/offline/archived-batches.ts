@@ -4,6 +4,7 @@ import { batchEnd, decodeBatch, decodeHeader, hasDigest } from '../../proto/batc
 import { identifyAcrossCopies } from '../../proto/copies.js';
 import { LogLogError } from '../../proto/errors.js';
 import { headerBytes } from '../../proto/limits.js';
+import type { ByteRange } from '../archive/object-store.js';
 import type { Place } from '../log/scan.js';
 import { misfit, placeAfter } from '../log/scan.js';
 import { positionOf } from '../log/segment.js';
@@ -12,6 +13,9 @@ import { BadObject } from './archived-log.js';
 
 /** The size of a range request, unless one batch is larger. */
 const downloadBytes = 8 * 2 ** 20;
+
+/** The size of a range request that only looks for a header. */
+const scannedBytes = 2 ** 18;
 
 /** An offset counts as lost when no object in this many fresh listings yields it. */
 const listingsMax = 3;
@@ -85,19 +89,47 @@ export async function downloadFrom(
 export async function lastHeader(log: ArchivedLog): Promise<BatchHeader | undefined> {
   const piece = log.pieces.findLast(({ end }) => end === log.end);
   if (piece === undefined) return undefined;
-  let last: BatchHeader | undefined;
-  const walk = (bytes: Buffer): void => {
-    for (let at = positionIn(piece, piece.offset); at < bytes.length;) {
+  return (await readHeaders(log, piece, undefined, positionIn(piece, piece.offset))).at(-1);
+}
+
+/** The first batch from `offset` on that has entries, for information only. Undefined if there is none, or damage hides it. */
+export async function firstWriteAfter(
+  log: ArchivedLog,
+  offset: number,
+): Promise<BatchHeader | undefined> {
+  for (let at = offset; ;) {
+    const piece = log.pieces.findLast((each) => each.offset <= at && at < each.end);
+    if (piece === undefined) return undefined;
+    const range = { position: positionIn(piece, at), length: scannedBytes };
+    const headers = await readHeaders(log, piece, range, 0);
+    const found = headers.find(({ kind }) => kind === 'data');
+    const last = headers.at(-1);
+    if (found !== undefined || last === undefined) return found;
+    at = batchEnd(last);
+  }
+}
+
+/** The consecutive readable headers from position `from` of the range on. */
+async function readHeaders(
+  log: ArchivedLog,
+  { name }: Piece,
+  range: ByteRange | undefined,
+  from: number,
+): Promise<BatchHeader[]> {
+  const walk = (bytes: Buffer): BatchHeader[] => {
+    const headers: BatchHeader[] = [];
+    for (let at = from; at < bytes.length;) {
       const decoded = decodeHeader(bytes, at);
-      if (!decoded.ok) return;
-      last = decoded.header;
-      at += headerBytes + last.bodyBytes;
+      if (!decoded.ok) break;
+      headers.push(decoded.header);
+      at += headerBytes + decoded.header.bodyBytes;
     }
+    return headers;
   };
-  await log.read(piece.name, undefined, walk).catch((error: unknown) => {
+  return log.read(name, range, walk).catch((error: unknown) => {
     if (!(error instanceof BadObject)) throw error;
+    return [];
   });
-  return last;
 }
 
 function positionIn(piece: Piece, offset: number): number {

@@ -1,6 +1,6 @@
 /** Decides whether a run may write to a backup directory, and keeps other runs out of it. */
 import { LogLogError } from '../../proto/errors.js';
-import type { Disk } from '../disk/disk.js';
+import type { DirectoryLock, Disk } from '../disk/disk.js';
 import { checkEmpty } from '../identity/directory.js';
 import { hasIdentity } from '../identity/identity.js';
 import { replicasDirectoryName } from '../identity/replica-label.js';
@@ -8,21 +8,23 @@ import type { BackupManifest } from '../log/backup-manifest.js';
 import { loadManifest, saveManifest } from '../log/backup-manifest.js';
 import { withDamageAdvice } from './backup-check.js';
 import { settleReplacement } from './backup-replacement.js';
-import { whileLocked } from './named-logs.js';
 
 /** Locks an empty directory, or one with a backup of this log. Throws DIRECTORY_IN_USE, DIRECTORY_NOT_EMPTY and WRONG_CLUSTER. */
-export async function withBackupLock<T>(
+export async function lockBackup(
   disk: Disk,
   directory: string,
   clusterId: string,
-  work: () => Promise<T>,
-): Promise<T> {
+): Promise<DirectoryLock> {
   await disk.makeDirectory(directory);
-  return whileLocked(disk, directory, async () => {
+  const lock = await disk.lock(directory);
+  try {
     if (!(await checkCluster(disk, directory, clusterId)))
       await checkEmpty(disk, directory, new Set(['lock', replicasDirectoryName]));
-    return work();
-  });
+    return lock;
+  } catch (error) {
+    await lock.release();
+    throw error;
+  }
 }
 
 /** Returns whether the directory has a backup. Throws if it has that of another cluster, or the data of a node. */

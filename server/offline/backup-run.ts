@@ -1,24 +1,39 @@
-/** One run of `loglog backup`, whatever its source: it locks and checks the directory, and updates each selected log. */
+/**
+ * One run of `loglog backup`, whatever its source. It copies every log, takes a cut, copies the rest of each log up to the cut,
+ * and then saves the cut. Until that last step, the backup restores the cut of the previous run.
+ *
+ * The cut comes after the copies, because reclaiming can overtake it within seconds, and because a copy must reach the snapshots
+ * that have allowed its base.
+ */
 import { LogLogError } from '../../proto/errors.js';
+import type { Cut } from '../../proto/logs.js';
 import { isMachineLog, machineLogOf } from '../../proto/machine-log.js';
-import type { LogState } from '../log/log-state.js';
+import { logsInCatalogue } from '../log/catalogue.js';
 import { describeMissing } from '../log/machine-coverage.js';
+import { isCorruption } from './backup-check.js';
+import type { BackupCut, CopiedEnd } from './backup-cut.js';
+import { saveCut } from './backup-cut.js';
 import { OtherHistoryError } from './backup-history.js';
-import { checkCluster, withBackupLock } from './backup-lock.js';
+import { checkCluster } from './backup-lock.js';
 import { finishRun } from './backup-progress.js';
-import { namedLogsRoot } from './backup-replacement.js';
+import { currentCut, namedLogsRoot } from './backup-replacement.js';
 import type { Claim, Claimant } from './backup-sites.js';
 import { claimBackup, recordSite } from './backup-sites.js';
-import type { BackupSource, BackupUpdate, CopyNamedLogs } from './backup-update.js';
-import { updateBackup } from './backup-update.js';
-import { logLocation, logsInCatalogue } from './named-logs.js';
+import type { BackupSource, BackupUpdate } from './backup-update.js';
+import { LogBackup } from './log-backup.js';
+import { logLocation } from './named-logs.js';
 import type { OfflineEnvironment } from './offline-log.js';
+
+/** A further cut is needed only if a log was created or replaced, or its base has overtaken the copy, since the last one. */
+const cutsMax = 20;
 
 /** A running cluster or the data directory of a stopped one. Throughout, `log` is undefined for the default log. */
 export interface ClusterSource extends Claimant {
   describe(log: string | undefined): Promise<BackupSource>;
   /** Lists the other logs before the default log, which has their catalogue, is copied, or if it cannot be. */
   listLogs(): Promise<readonly string[]>;
+  /** Throws UNAVAILABLE if a log has no quorum. */
+  takeCut(): Promise<Cut>;
   /** Whether the failure of a named log means that the caller may not read it. */
   isDenial?(error: unknown): Promise<boolean>;
 }
@@ -37,7 +52,10 @@ export interface BackupOutcome {
   readonly denied: readonly string[];
 }
 
-/** Throws if the run may not use the directory, and for the failure of a log that was selected alone. */
+/**
+ * Throws if the run may not use the directory, if all logs were copied but could not be cut, and for the failure of a log that was
+ * selected alone.
+ */
 export async function runBackup(
   environment: OfflineEnvironment,
   source: ClusterSource,
@@ -46,134 +64,193 @@ export async function runBackup(
   observer: BackupObserver,
 ): Promise<BackupOutcome> {
   const { disk } = environment;
-  const begin = async (): Promise<BackupRun> =>
-    new BackupRun(environment, source, await claimBackup(disk, directory, source), observer);
   await disk.makeDirectory(directory, 'private');
-  if (typeof selection === 'string')
-    return withBackupLock(disk, directory, source.clusterId, async () =>
-      (await begin()).copyAll(directory, selection),
-    );
-  // Only the log's own directory is locked, so runs for different logs can overlap.
   await checkCluster(disk, directory, source.clusterId);
-  await (await begin()).copyNamedLog(await namedLogsRoot(disk, directory), selection.log);
-  return { failures: new Map(), denied: [] };
+  const claim = await claimBackup(disk, directory, source);
+  const isNamed = typeof selection !== 'string';
+  const root = isNamed ? await namedLogsRoot(disk, directory) : directory;
+  const run = new BackupRun(environment, source, root, claim, selection === 'all');
+  try {
+    if (selection === 'all') await run.copyAll(observer);
+    else await run.copyOne(isNamed ? selection.log : undefined, observer);
+    return run;
+  } finally {
+    await run.unlock();
+  }
 }
 
-/** Updates the backup of one log under the lock of its directory. */
-export async function backUpLog(
-  environment: OfflineEnvironment,
-  directory: string,
-  describe: () => Promise<BackupSource>,
-  claim: Claim,
-  copyMachineLog?: () => Promise<void>,
-): Promise<BackupUpdate> {
-  const first = await describe();
-  return withBackupLock(environment.disk, directory, first.clusterId, async () => {
-    const request = { first, describe, claim, copyMachineLog };
-    const update = await updateBackup(environment, directory, request);
-    await finishRun(environment.disk, directory);
-    return update;
-  });
-}
-
-class BackupRun {
+class BackupRun implements BackupOutcome {
+  readonly failures = new Map<string | undefined, unknown>();
+  readonly denied: string[] = [];
   readonly #environment: OfflineEnvironment;
   readonly #source: ClusterSource;
+  readonly #directory: string;
   readonly #claim: Claim;
-  readonly #observer: BackupObserver;
-  /** The machine logs that this run has copied ahead of their turn. */
-  readonly #earlyUpdates = new Map<string, BackupUpdate>();
+  readonly #copiesAll: boolean;
+  readonly #logs = new Map<string | undefined, LogBackup>();
 
   constructor(
     environment: OfflineEnvironment,
     source: ClusterSource,
+    directory: string,
     claim: Claim,
-    observer: BackupObserver,
+    copiesAll: boolean,
   ) {
     this.#environment = environment;
     this.#source = source;
+    this.#directory = directory;
     this.#claim = claim;
-    this.#observer = observer;
+    this.#copiesAll = copiesAll;
   }
 
-  /** The default log comes first, because a restore needs every log in its catalogue. The caller holds the lock. */
-  async copyAll(directory: string, selection: 'all' | 'default'): Promise<BackupOutcome> {
-    const failures = new Map<string | undefined, unknown>();
-    const denied: string[] = [];
-    const names = await this.#copyDefaultLog(directory, selection).catch((error: unknown) => {
-      if (error instanceof OtherHistoryError || selection === 'default') throw error;
-      failures.set(undefined, error);
+  /** Only the log's own directory is locked, so runs for different logs can overlap. */
+  async copyOne(name: string | undefined, observer: BackupObserver): Promise<void> {
+    await this.#copy(name);
+    const cut = await this.#previousCut();
+    for (const log of this.#logs.values()) {
+      if (cut !== undefined) await log.markIfAheadOf(cut);
+      await log.commit();
+      await finishRun(this.#environment.disk, log.directory);
+    }
+    await this.#report(this.#log(name), observer);
+  }
+
+  async copyAll(observer: BackupObserver): Promise<void> {
+    const { disk } = this.#environment;
+    await this.#log(undefined).lock(this.#source.clusterId);
+    const result = await this.#copyUpToCut();
+    const previous = await this.#previousCut();
+    const cut = 'error' in result ? undefined : result.cut;
+    if (cut !== undefined) {
+      for (const log of this.#logs.values()) await log.commitWith(cut);
+      await saveCut(disk, this.#directory, cut);
+    }
+    for (const log of this.#logs.values()) {
+      await (cut !== undefined || previous === undefined ? log.commit() : log.keepBeside(previous));
+      if (log.name !== undefined && log.update !== undefined) await finishRun(disk, log.directory);
+    }
+    if (!('error' in result)) await finishRun(disk, this.#directory);
+    for (const log of this.#logs.values())
+      await this.#report(log, observer).catch((error: unknown) => this.#fail(log.name, error));
+    if ('error' in result && this.#isWhole) throw result.error;
+  }
+
+  async unlock(): Promise<void> {
+    for (const log of this.#logs.values()) await log.unlock();
+  }
+
+  get #isWhole(): boolean {
+    return this.failures.size + this.denied.length === 0;
+  }
+
+  /** A log that fails does not keep the others from being copied. There is no cut if the source is older than the backup. */
+  async #copyUpToCut(): Promise<{ readonly cut?: BackupCut } | { readonly error: unknown }> {
+    let due = await this.#copyDefaultLog();
+    for (let attempt = 1; attempt <= cutsMax; attempt += 1) {
+      for (const name of due)
+        await this.#copy(name).catch((error: unknown) => this.#fail(name, error));
+      if (!this.#isWhole) return { error: undefined };
+      const cut = await this.#source.takeCut().catch((error: unknown) => ({ error }));
+      if ('error' in cut) return cut;
+      const logs = await this.#extendTo(cut);
+      if (!this.#isWhole) return { error: undefined };
+      // The catalogue also has the logs that the client may not see. Copying such a log reports that.
+      due = [undefined, ...namesIn(this.#log(undefined).update)].filter(
+        (name) => !logs.some((log) => log.name === name),
+      );
+      if (due.length === 0)
+        return logs.every(({ end }, i) => end === cut.logs[i]?.end) ? { cut: { logs } } : {};
+    }
+    const reason = `the logs were trimmed or replaced faster than they were copied, ${cutsMax} times`;
+    return { error: new LogLogError('OFFSET_TRIMMED', `${reason}; run the command again`) };
+  }
+
+  /** Returns the other logs. The default log comes first, because it lists them and decides on the history. */
+  async #copyDefaultLog(): Promise<readonly (string | undefined)[]> {
+    try {
+      return namesIn(await this.#copy(undefined));
+    } catch (error) {
+      await this.#fail(undefined, error);
       // A failed listing must not hide the first failure.
       return this.#source.listLogs().catch(() => []);
-    });
-    for (const log of selection === 'all' ? names : []) {
-      await this.copyNamedLog(directory, log).catch(async (error: unknown) => {
-        if (await this.#source.isDenial?.(error)) denied.push(log);
-        else failures.set(log, error);
-      });
     }
-    if (failures.size + denied.length === 0) await finishRun(this.#environment.disk, directory);
-    return { failures, denied };
   }
 
-  async copyNamedLog(backup: string, log: string): Promise<void> {
-    const update = await this.#updateNamedLog(backup, log);
-    const { from } = this.#earlyUpdates.get(log) ?? update;
-    await this.#report(log, logLocation(backup, log), { ...update, from });
+  /** Omits the logs that have failed, or must be copied again. */
+  async #extendTo(cut: Cut): Promise<CopiedEnd[]> {
+    const ends: CopiedEnd[] = [];
+    for (const given of cut.logs) {
+      const end = await this.#log(given.name)
+        .extendTo(given)
+        .catch((error: unknown) => this.#fail(given.name, error));
+      if (end !== undefined) ends.push(end);
+    }
+    return ends;
   }
 
-  /** Returns the named logs in its catalogue. */
-  async #copyDefaultLog(
-    directory: string,
-    selection: 'all' | 'default',
-  ): Promise<readonly string[]> {
-    const { disk } = this.#environment;
-    const describe = (): Promise<BackupSource> => this.#source.describe(undefined);
-    const copyNamedLogs: CopyNamedLogs = async (staging, state) => {
-      // A log that fails must not keep the others from being backed up. `copyAll` tries it again, and reports that.
-      for (const log of namesIn(state)) await this.#updateNamedLog(staging, log).catch(() => {});
-    };
-    const copyMachineLog = selection === 'all' ? this.#machineLogCopier(directory) : undefined;
-    const request = {
-      first: await describe(),
-      describe,
-      claim: this.#claim,
-      copyNamedLogs,
-      copyMachineLog,
-    };
-    const update = await updateBackup(this.#environment, directory, request);
-    await recordSite(disk, directory, this.#source, update.kept);
-    await this.#report(undefined, directory, update);
-    return namesIn(update.state);
+  async #copy(name: string | undefined): Promise<BackupUpdate> {
+    const update = await this.#log(name).copy();
+    if (name === undefined)
+      await recordSite(this.#environment.disk, this.#directory, this.#source, update.kept);
+    return update;
   }
 
-  #updateNamedLog(backup: string, log: string): Promise<BackupUpdate> {
-    return backUpLog(
-      this.#environment,
-      logLocation(backup, log),
-      () => this.#source.describe(log),
-      this.#claim,
-      isMachineLog(log) ? undefined : this.#machineLogCopier(backup, log),
-    );
+  #log(name: string | undefined): LogBackup {
+    const directory = name === undefined ? this.#directory : logLocation(this.#directory, name);
+    const hasMachineLog = name === undefined ? this.#copiesAll : !isMachineLog(name);
+    const log =
+      this.#logs.get(name) ??
+      new LogBackup(
+        this.#environment,
+        { name, directory },
+        {
+          describe: () => this.#source.describe(name),
+          claim: this.#claim,
+          copyNamedLogs: name === undefined ? (staging) => this.#completeIn(staging) : undefined,
+          copyMachineLog: hasMachineLog ? () => this.#copyMachineLog(name) : undefined,
+        },
+      );
+    this.#logs.set(name, log);
+    return log;
   }
 
   /** A named log that had only machines has kept them, and the operator may have deleted a machine log. */
-  #machineLogCopier(backup: string, source?: string): () => Promise<void> {
-    const log = machineLogOf(source);
-    return async () => {
-      if ((await this.#source.listLogs()).includes(log))
-        this.#earlyUpdates.set(log, await this.#updateNamedLog(backup, log));
-    };
+  async #copyMachineLog(source: string | undefined): Promise<void> {
+    const name = machineLogOf(source);
+    if ((await this.#source.listLogs()).includes(name)) await this.#copy(name);
   }
 
-  async #report(log: string | undefined, directory: string, update: BackupUpdate): Promise<void> {
-    await this.#observer.onCopied(log, directory, update);
+  /** Makes the staged copy of another history a whole backup. The rest of this run tries again what fails, and reports that. */
+  async #completeIn(staging: string): Promise<void> {
+    const run = new BackupRun(this.#environment, this.#source, staging, this.#claim, true);
+    await run.copyAll({ onCopied: async () => undefined }).catch(() => undefined);
+    await run.unlock();
+  }
+
+  /** A corrupt file counts as missing, so that the run replaces it. */
+  #previousCut(): Promise<BackupCut | undefined> {
+    return currentCut(this.#environment.disk, this.#directory).catch((error: unknown) => {
+      if (!isCorruption(error)) throw error;
+      return undefined;
+    });
+  }
+
+  async #fail(name: string | undefined, error: unknown): Promise<undefined> {
+    if (name === undefined && error instanceof OtherHistoryError) throw error;
+    if (name !== undefined && (await this.#source.isDenial?.(error))) this.denied.push(name);
+    else this.failures.set(name, error);
+    return undefined;
+  }
+
+  async #report({ name, directory, update }: LogBackup, observer: BackupObserver): Promise<void> {
+    if (update === undefined) return;
+    await observer.onCopied(name, directory, update);
     const missing = describeMissing(update.coverage).join('; ');
     if (missing !== '')
       throw new LogLogError('OFFSET_TRIMMED', `the backup is incomplete: ${missing}`);
   }
 }
 
-function namesIn({ catalogue }: LogState): string[] {
-  return logsInCatalogue(catalogue).map(({ name }) => name);
+function namesIn(update: BackupUpdate | undefined): string[] {
+  return logsInCatalogue(update?.state.catalogue ?? []).map(({ name }) => name);
 }

@@ -31,7 +31,13 @@ import {
 import { prepareBackup } from './backup-lock.js';
 import { checkpointedState } from './backup-origin.js';
 import { beginRun } from './backup-progress.js';
-import { commitReplacement, earlierHistories, keptIn, stagingIn } from './backup-replacement.js';
+import {
+  commitReplacement,
+  earlierHistories,
+  keptIn,
+  saveRetirement,
+  stagingIn,
+} from './backup-replacement.js';
 import type { Claim } from './backup-sites.js';
 import type { OfflineEnvironment } from './offline-log.js';
 
@@ -47,8 +53,8 @@ export interface BackupSource extends CopiedLog {
   /** Whether the source may be a volume snapshot, and so older than the backup. */
   readonly mayBeSnapshot?: boolean;
   readonly reclaimed: ReclaimedRange | undefined;
-  /** Appends the log up to `end`. Throws OFFSET_TRIMMED. */
-  copyTo(copy: LogCopy): Promise<void>;
+  /** Appends the log up to exactly `end`, which may be that of a later cut. Throws OFFSET_TRIMMED. */
+  copyTo(copy: LogCopy, end: number): Promise<void>;
 }
 
 export interface BackupUpdate {
@@ -62,29 +68,33 @@ export interface BackupUpdate {
   readonly kept?: string;
 }
 
-/** Backs up the named logs in the catalogue of `state` below `directory`. */
-export type CopyNamedLogs = (directory: string, state: LogState) => Promise<void>;
+export interface CopiedUpdate extends BackupUpdate {
+  /** The log as it was when its base was read. */
+  readonly source: BackupSource;
+  /** Set if the copy is in the staging directory. The caller commits it. */
+  readonly isStaged?: boolean;
+}
 
 export interface UpdateRequest {
   /** The log as the caller has found it. After a trim, `describe` finds it again. */
   readonly first: BackupSource;
   readonly describe: () => Promise<BackupSource>;
   readonly claim: Claim;
-  /** If set, a new history replaces the old one only when its named logs are copied too. */
-  readonly copyNamedLogs?: CopyNamedLogs;
+  /** Makes a directory that has the default log a whole backup. A new history replaces the old one only after that. */
+  readonly copyNamedLogs?: ((directory: string) => Promise<void>) | undefined;
   /** Backs up the log to which a migration has moved the machines. It runs while this backup can still restore them. */
   readonly copyMachineLog?: (() => Promise<void>) | undefined;
 }
 
 /**
- * The caller holds the lock of `withBackupLock`, and calls `finishRun`. Throws OFFSET_TRIMMED if the log no longer has what
+ * The caller holds the lock of `lockBackup`, and calls `finishRun`. Throws OFFSET_TRIMMED if the log no longer has what
  * follows the backup, and DATA_CORRUPT if the backup is damaged or has a history that the log may not displace.
  */
 export async function updateBackup(
   environment: OfflineEnvironment,
   directory: string,
   request: UpdateRequest,
-): Promise<BackupUpdate> {
+): Promise<CopiedUpdate> {
   const { first, describe } = request;
   await prepareBackup(environment.disk, directory, first);
   await beginRun(environment.disk, directory);
@@ -93,7 +103,7 @@ export async function updateBackup(
     if (source.clusterId !== first.clusterId)
       throw new LogLogError('WRONG_CLUSTER', 'the log was deleted during the backup');
     const update = await backup.update(source);
-    if (update !== undefined) return update;
+    if (update !== undefined) return { ...update, source };
     if (attempt === attemptsMax) {
       const reason = `the log was trimmed faster than it was copied, ${attemptsMax} times`;
       throw new LogLogError('OFFSET_TRIMMED', `${reason}; run the command again`);
@@ -113,7 +123,7 @@ interface Obstacle {
 class Backup {
   readonly #environment: OfflineEnvironment;
   readonly #directory: string;
-  readonly #copyNamedLogs: CopyNamedLogs | undefined;
+  readonly #copyNamedLogs: UpdateRequest['copyNamedLogs'];
   readonly #copyMachineLog: UpdateRequest['copyMachineLog'];
   readonly #claim: Claim;
   /** Where the backup ended before this run. */
@@ -132,7 +142,7 @@ class Backup {
   }
 
   /** Returns undefined if a trim has overtaken the attempt. */
-  async update(source: BackupSource): Promise<BackupUpdate | undefined> {
+  async update(source: BackupSource): Promise<Omit<CopiedUpdate, 'source'> | undefined> {
     const advise = (error: unknown): never => {
       throw withDamageAdvice(error, this.#directory);
     };
@@ -170,7 +180,7 @@ class Backup {
     // A first copy in place can be resumed. That of a reclaimed log would lack its snapshots until it is complete.
     if (copy.endOffset === 0 && reclaimed === undefined) await copy.begin();
     if (copy.endOffset >= firstOffset) {
-      if (!(await unlessOvertaken(source.copyTo(copy)))) return undefined;
+      if (!(await unlessOvertaken(source.copyTo(copy, source.end)))) return undefined;
       if (!isMostlyReclaimed(copy, source)) return extended();
     } else if (!isEmpty(copy)) {
       const base = decodeBase(source.base, 'the base of the log');
@@ -189,16 +199,17 @@ class Backup {
     source: BackupSource,
     previous: LogState | undefined,
     reason: Obstacle,
-  ): Promise<BackupUpdate | undefined> {
+  ): Promise<Omit<CopiedUpdate, 'source'> | undefined> {
     const { disk } = this.#environment;
     const directory = this.#directory;
     const staging = stagingIn(directory);
+    let isStaged = false;
     try {
       await disk.makeDirectory(staging);
       await saveManifest(disk, staging, source);
       const copy = await LogCopy.openRestored(this.#environment, staging, source);
       try {
-        if (!(await unlessOvertaken(source.copyTo(copy)))) return undefined;
+        if (!(await unlessOvertaken(source.copyTo(copy, source.end)))) return undefined;
       } finally {
         await copy.close();
       }
@@ -216,22 +227,27 @@ class Backup {
         );
         const history = historyName(previous, state, earlier, this.#claim);
         if (history === undefined) throw new OtherHistoryError(previous, reason.cause);
-        if (this.#copyNamedLogs !== undefined) {
+        await saveRetirement(disk, directory, { history });
+        if (this.#copyNamedLogs === undefined) isStaged = true;
+        else {
           await disk.makeDirectory(join(staging, replicasDirectoryName));
-          await this.#copyNamedLogs(staging, state);
+          await this.#copyNamedLogs(staging);
+          await commitReplacement(disk, directory);
         }
-        await commitReplacement(disk, directory, { history });
-        return { ...update, kept: join(directory, history) };
+        return { ...update, isStaged, kept: join(directory, history) };
       }
       if (previous !== undefined && hasLeavingMachines(previous) && !hasLeavingMachines(state))
         await this.#copyMachineLog?.();
       const keeps =
         previous !== undefined &&
         (reason.hasOwnEntries === true || update.coverage.missingMachines.length > 0);
-      await commitReplacement(disk, directory, keeps ? 'keep' : 'remove');
-      return { ...update, ...(keeps && { kept: keptIn(directory, from) }) };
+      await saveRetirement(disk, directory, keeps ? 'keep' : 'remove');
+      // No cut can refer to an empty backup.
+      if (previous === undefined) await commitReplacement(disk, directory);
+      else isStaged = true;
+      return { ...update, isStaged, ...(keeps && { kept: keptIn(directory, from) }) };
     } finally {
-      await disk.removeTree(staging);
+      if (!isStaged) await disk.removeTree(staging);
     }
   }
 }
@@ -247,7 +263,7 @@ async function hasSnapshot(
   return next.ok && nextChain(endChain, next.batch.headerBytes) === next.batch.header.chain;
 }
 
-async function unlessOvertaken(copying: Promise<void>): Promise<boolean> {
+export async function unlessOvertaken(copying: Promise<void>): Promise<boolean> {
   try {
     await copying;
     return true;

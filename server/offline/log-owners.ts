@@ -2,10 +2,9 @@
 import { LogLogError } from '../../proto/errors.js';
 import { latestState } from './archive-restore.js';
 import { findLineages } from './archived-lineages.js';
-import type { ArchiveSource } from './archive-source.js';
+import type { ArchiveSource, SourceEnvironment } from './archive-source.js';
+import { withArchive } from './archive-source.js';
 import type { ArchivedLog } from './archived-log.js';
-import type { SourceEnvironment } from './log-sources.js';
-import { withArchive } from './log-sources.js';
 import type { StoredLog } from './named-logs.js';
 
 interface Restorable {

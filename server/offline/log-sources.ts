@@ -2,33 +2,29 @@
  * What `restore` and `verify` read: an archive, or the directory of a backup or a stopped node. The catalogue in its
  * default log says which named logs it must have; a listing can only add to those.
  */
-import { isUrl, parseArchiveUrl } from '../../common/parse/archive-url.js';
+import { isUrl } from '../../common/parse/archive-url.js';
 import { LogLogError } from '../../proto/errors.js';
-import type { OpenStore } from '../archive/object-store.js';
 import { checkMigrated } from '../identity/migration-state.js';
 import { loadManifest } from '../log/backup-manifest.js';
 import type { Catalogue, LogIdentity } from '../log/catalogue.js';
 import { hasSegments } from '../log/log-directory.js';
-import type { LogState } from '../log/log-state.js';
-import type { RestoreOptions } from './archive-restore.js';
-import { restoreArchive } from './archive-restore.js';
-import type { ArchiveSource } from './archive-source.js';
+import type { Restored, RestoreOptions } from './archive-restore.js';
+import { copyFromArchive } from './archive-restore.js';
+import type { SourceEnvironment } from './archive-source.js';
+import { withArchive } from './archive-source.js';
 import { examineArchive } from './archive-verify.js';
 import { ArchivedLog } from './archived-log.js';
-import { restoreBackup } from './backup.js';
+import type { RestoredCopy, RestoredEnd } from './backup.js';
+import { copyFromBackup } from './backup.js';
 import type { LineageEnvironment } from './lineage.js';
 import { lineageToRestore } from './named-lineages.js';
 import type { StoredLog } from './named-logs.js';
 import { currentBackup, enclosingBackup, namedLogsRoot } from './backup-replacement.js';
 import { logsInArchive, logsInDirectory, whileLocked } from './named-logs.js';
-import type { OfflineEnvironment } from './offline-log.js';
-import type { RestoreResult } from './restore-progress.js';
+import type { FoundCut } from './restored-cut.js';
+import { cutOfArchive, cutOfBackup } from './restored-cut.js';
 import type { Examined, OnProgress } from './verify-directory.js';
 import { examineDirectory } from './verify-directory.js';
-
-export interface SourceEnvironment extends OfflineEnvironment, Omit<ArchiveSource, 'store'> {
-  readonly openStore: OpenStore;
-}
 
 export type RestoreEnvironment = SourceEnvironment & LineageEnvironment;
 
@@ -37,24 +33,12 @@ export type Track = <T>(work: (onProgress: OnProgress) => Promise<T>) => Promise
 
 export const untracked: Track = (work) => work(() => undefined);
 
-export interface LogFailure {
-  readonly log: string;
-  readonly error: unknown;
-}
+export type LogOptions = Pick<RestoreOptions, 'clusterId' | 'lineage' | 'from' | 'until' | 'cut'>;
 
-export type LogOptions = Pick<
-  RestoreOptions,
-  'id' | 'clusterName' | 'clusterId' | 'lineage' | 'from' | 'until'
->;
-
-export interface SourceRestoreOptions extends LogOptions, Pick<RestoreOptions, 'completesUpgrade'> {
-  readonly beforeCompletion?: (state: LogState, restored: RestoreResult) => Promise<void>;
-}
+export type RestoreResult = Restored | RestoredEnd;
 
 /** The location of one log. The named logs of a default log are at locations of the same kind. */
 export interface LogSource {
-  /** Returns one form for every spelling of the location. It contains no secret. */
-  canonical(): string;
   /** Includes deleted logs, and those that are newer than the catalogue in the source. */
   namedLogs(environment: SourceEnvironment): Promise<StoredLog[]>;
   /** False until the first upload or backup has written something that can be restored. */
@@ -76,12 +60,17 @@ export interface LogSource {
     identity: LogIdentity,
     laterCatalogue: () => Promise<Catalogue>,
   ): Promise<Pick<LogOptions, 'clusterId' | 'lineage'>>;
-  restore(
-    environment: RestoreEnvironment,
+  /** For the location of a default log. Undefined if it has no cut. */
+  findCut(
+    environment: SourceEnvironment,
+    lineage: number | undefined,
+  ): Promise<FoundCut | undefined>;
+  copy(
+    environment: SourceEnvironment,
     directory: string,
-    options: SourceRestoreOptions,
+    options: LogOptions,
     track: Track,
-  ): Promise<RestoreResult>;
+  ): Promise<RestoredCopy<RestoreResult>>;
 }
 
 export function sourceAt(location: string): LogSource {
@@ -90,7 +79,6 @@ export function sourceAt(location: string): LogSource {
 
 function archiveAt(url: string): LogSource {
   return {
-    canonical: () => parseArchiveUrl(url).url,
     namedLogs: (environment) => withArchive(environment, url, logsInArchive),
     hasBegun: async (environment) =>
       (await withArchive(environment, url, (archive) => ArchivedLog.list(archive))).some(
@@ -108,10 +96,11 @@ function archiveAt(url: string): LogSource {
         clusterId: identity.clusterId,
         lineage: await lineageToRestore(archive, name, identity, laterCatalogue),
       })),
-    restore: (environment, directory, options, track) =>
+    findCut: (environment, lineage) => cutOfArchive(environment, url, lineage),
+    copy: (environment, directory, options, track) =>
       withArchive(environment, url, ({ store }) =>
         track((onProgress) =>
-          restoreArchive(environment, store, directory, { ...options, onProgress }),
+          copyFromArchive(environment, store, directory, { ...options, onProgress }),
         ),
       ),
   };
@@ -119,7 +108,6 @@ function archiveAt(url: string): LogSource {
 
 function directoryAt(location: string): LogSource {
   return {
-    canonical: () => location.replace(/(?<=.)\/+$/, ''),
     async namedLogs({ disk }) {
       const backup = (await enclosingBackup(disk, location)) ?? location;
       return logsInDirectory(disk, await namedLogsRoot(disk, backup));
@@ -138,24 +126,10 @@ function directoryAt(location: string): LogSource {
         throw otherLog({ name, location });
       return {};
     },
-    async restore(environment, directory, options) {
-      return { endOffset: await restoreBackup(environment, location, directory, options) };
-    },
+    findCut: ({ disk }) => cutOfBackup(disk, location),
+    copy: (environment, directory, { cut }) =>
+      copyFromBackup(environment, location, directory, cut),
   };
-}
-
-/** Closes the store when `work` ends. */
-export async function withArchive<T>(
-  environment: SourceEnvironment,
-  url: string,
-  work: (source: ArchiveSource) => Promise<T>,
-): Promise<T> {
-  const store = await environment.openStore(url);
-  try {
-    return await work({ ...environment, store });
-  } finally {
-    store.close();
-  }
 }
 
 export function storedLogs(environment: SourceEnvironment, source: string): Promise<StoredLog[]> {

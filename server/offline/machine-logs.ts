@@ -1,11 +1,10 @@
 /** What the commands for stopped nodes must know of machine logs: the reserved one, and those that named logs have got in a migration. */
 import { LogLogError } from '../../proto/errors.js';
-import { isMachineLog, machineLogName } from '../../proto/machine-log.js';
+import { isMachineLog } from '../../proto/machine-log.js';
+import type { Identity } from '../identity/identity.js';
 import { loadIdentity } from '../identity/identity.js';
-import { findByName } from '../log/catalogue.js';
 import type { LogState } from '../log/log-state.js';
-import type { StoredLog } from './named-logs.js';
-import { storedReplicas, whileLocked } from './named-logs.js';
+import { foundedBy, isCurrent } from '../raft/membership.js';
 import type { OfflineEnvironment } from './offline-log.js';
 import { OfflineLog } from './offline-log.js';
 
@@ -28,6 +27,7 @@ export function endsBeforeRoleError(name: string, location: string): LogLogError
 }
 
 interface StoppedLog {
+  readonly identity: Identity;
   readonly state: LogState;
   readonly isOnlyMember: boolean;
 }
@@ -43,28 +43,15 @@ export async function readStoppedLog(
     const log = await OfflineLog.open(environment, directory, identity);
     const state = log.store.tip;
     await log.close();
-    const members = state.memberships.at(-1)?.members.map(({ id }) => id) ?? identity.members;
-    return { state, isOnlyMember: members.every((id) => id === identity.nodeId) };
+    const { nodeId, incarnation } = identity;
+    const membership = state.memberships.at(-1) ?? foundedBy(identity.members, new Map());
+    // After an interrupted recovery, the log names another incarnation.
+    const isOnlyMember =
+      membership.members.length === 1 && isCurrent(membership, nodeId, incarnation);
+    return { identity, state, isOnlyMember };
   } catch (error) {
     if (error instanceof LogLogError && ['DATA_CORRUPT', 'FORMAT_UNKNOWN'].includes(error.code))
       return undefined;
     throw error;
   }
-}
-
-/** The replica of the reserved log that a stopped node can adopt without any other node, if its catalogue lists another or none. */
-export function adoptableMachineLog(
-  environment: OfflineEnvironment,
-  data: string,
-): Promise<StoredLog | undefined> {
-  return whileLocked(environment.disk, data, async () => {
-    const replicas = await storedReplicas(environment.disk, data);
-    const copies = replicas.filter(({ name }) => name === machineLogName);
-    const replica = copies.find(({ isRegistered }) => !isRegistered) ?? copies[0];
-    const root = replica && (await readStoppedLog(environment, data));
-    if (replica === undefined || root?.isOnlyMember !== true) return undefined;
-    if (findByName(root.state.catalogue, machineLogName)?.key === replica.key) return undefined;
-    const log = await readStoppedLog(environment, replica.location);
-    return log?.isOnlyMember === true ? replica : undefined;
-  });
 }

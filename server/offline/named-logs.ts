@@ -12,12 +12,13 @@ import {
   replicasIn,
   saveLabel,
 } from '../identity/replica-label.js';
-import type { Catalogue, LogRecord } from '../log/catalogue.js';
 import { isLive } from '../log/catalogue.js';
 import type { ArchiveSource } from './archive-source.js';
 import { listObjects } from './archive-source.js';
-import type { LineageEnvironment, Recovered, RecoverOptions, StorePosition } from './lineage.js';
-import { checkOwner, logToRecover, ownIdentity, recoverNode } from './lineage.js';
+import type { LineageEnvironment } from './lineage.js';
+import { beginLineage } from './lineage.js';
+import type { Recovered, RecoverOptions, StorePosition } from './surviving-log.js';
+import { checkOwner, leaveLineage, logToRecover, ownIdentity } from './surviving-log.js';
 
 /** Neither a key nor a log name, so nodes and listings ignore it. */
 const unfinishedName = '_restoring';
@@ -40,13 +41,6 @@ export interface NodeNames {
 export interface ReplicaRecoverOptions extends NodeNames, Pick<RecoverOptions, 'acceptPartial'> {
   /** Finds the node's own store of the log with this id. */
   readonly findStore?: (logId: string) => Promise<StorePosition | undefined>;
-}
-
-/** The logs that can have entries, sorted by name. */
-export function logsInCatalogue(catalogue: Catalogue): LogRecord[] {
-  return catalogue
-    .filter((record) => isLive(record) && record.state !== 'creating')
-    .toSorted((a, b) => (a.name < b.name ? -1 : 1));
 }
 
 /** Backups and archives keep a named log below the location of the default log. */
@@ -157,12 +151,13 @@ export async function restoreReplica<Result>(
   const { disk } = environment;
   const unfinished = logLocation(data, unfinishedName);
   if ((await disk.list(unfinished)).length > 0) await disk.removeTree(unfinished);
+  await disk.makeDirectory(unfinished);
   const result = await restore(unfinished);
   const { key } = await unregister(environment, data, { name, location: unfinished });
   return { ...result, key };
 }
 
-/** As `recoverNode`; the result is an unregistered replica. The caller holds the lock on `data`. */
+/** Makes this node the only member of a log. The result is an unregistered replica. The caller holds the lock on `data`. */
 export async function recoverReplica(
   environment: LineageEnvironment,
   data: string,
@@ -172,9 +167,14 @@ export async function recoverReplica(
   // A replica that cannot be recovered must keep its key, so that its peers can still repair it.
   const identity = await ownIdentity(environment.disk, replica.location, id, clusterName);
   const store = await findStore?.(identity.clusterId);
-  await logToRecover(environment, replica.location, identity, { ...options, store });
+  const survivor = await logToRecover(environment, replica.location, identity, {
+    ...options,
+    store,
+  });
   const { key, directory } = await unregister(environment, data, replica);
-  return { ...(await recoverNode(environment, directory, id, clusterName, options)), key };
+  const { recovered, lineage } = await leaveLineage(environment, directory, identity, survivor);
+  await beginLineage(environment, directory, lineage);
+  return { ...recovered, key };
 }
 
 /** A key stands for one lineage, so a new lineage needs a new key. */

@@ -4,14 +4,13 @@ import { machineLogName } from '../../proto/machine-log.js';
 import type { ArchivedLineage } from '../archive/object-names.js';
 import { hasIdentity } from '../identity/identity.js';
 import type { Catalogue } from '../log/catalogue.js';
-import { findByName } from '../log/catalogue.js';
+import { findByName, logsInCatalogue } from '../log/catalogue.js';
 import type { Role } from '../log/role.js';
 import { hasLeavingMachines } from '../log/role.js';
 import type { NodeId } from '../raft/types.js';
-import { logToRecover, ownIdentity } from './lineage.js';
 import type { ReplicaRecoverOptions, StoredLog } from './named-logs.js';
-import { logsInCatalogue } from './named-logs.js';
 import type { OfflineEnvironment } from './offline-log.js';
+import { logToRecover, ownIdentity } from './surviving-log.js';
 
 export interface RecoverableLog extends ArchivedLineage {
   readonly endOffset: number;
@@ -33,7 +32,7 @@ export interface RecoveryPlan {
   readonly others: readonly string[];
 }
 
-/** The caller holds the lock on the data directory. Throws if `recoverNode` would refuse the log. */
+/** The caller holds the lock on the data directory. Throws if the log cannot be recovered. */
 export async function inspectForRecovery(
   environment: OfflineEnvironment,
   directory: string,

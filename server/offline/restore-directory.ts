@@ -3,47 +3,41 @@
  * no node starts on a partial log, and a repeated restore never removes the files of a real node.
  */
 import { join } from 'node:path';
+import { LogLogError } from '../../proto/errors.js';
 import type { Disk } from '../disk/disk.js';
-import { createSlots } from '../disk/slot-file.js';
+import { asFields } from '../disk/json-file.js';
+import { createSlots, readSlots } from '../disk/slot-file.js';
 import { checkEmpty } from '../identity/directory.js';
 import { hasIdentityOf, restoringIdentity } from '../identity/migration-state.js';
-import { replicasDirectoryName } from '../identity/replica-label.js';
-import type { LogState } from '../log/log-state.js';
+import { listLogsDirectory, replicasDirectoryName } from '../identity/replica-label.js';
 import { segmentsIn } from '../log/segment.js';
+import { whileLocked } from './named-logs.js';
 
-export interface RestoreTarget<Result = unknown> {
-  readonly id: string;
-  readonly clusterName: string;
-  /** Enables the formats of this release; see `RestoredLineage`. */
-  readonly completesUpgrade?: boolean;
-  /** Restores named logs. It runs under the lock, before a node can start on the directory. */
-  readonly beforeCompletion?: (state: LogState, result: Result) => Promise<void>;
-}
-
-const restoredFile = /^(base-(\d{16}-[ab]|install)|checkpoint-\d{16}|hard-state|truncation)$/;
+const restoredFile =
+  /^(base-(\d{16}-[ab]|install)|checkpoint-\d{16}|durable-end|hard-state|truncation)$/;
 
 /**
- * Runs `restore` in a locked directory that is empty or holds an unfinished restore, which is discarded.
- * Replicas of named logs are kept.
+ * Runs `restore` in a locked directory that is empty or holds an unfinished restore, which is discarded. With `keep`, the
+ * directory may have replicas of named logs. With `own`, it must have none, so the next attempt can discard those too.
  */
 export async function inRestoreDirectory<T>(
   disk: Disk,
   directory: string,
+  namedLogs: 'keep' | 'own',
   restore: () => Promise<T>,
 ): Promise<T> {
   await disk.makeDirectory(directory);
-  const lock = await disk.lock(directory);
-  try {
-    if (await hasIdentityOf(disk, directory, restoringIdentity)) {
-      await discard(disk, directory);
-    } else {
-      await checkEmpty(disk, directory, new Set(['lock', replicasDirectoryName]));
-      await createSlots(disk, directory, restoringIdentity, {});
+  return whileLocked(disk, directory, async () => {
+    if (await hasIdentityOf(disk, directory, restoringIdentity)) await discard(disk, directory);
+    else await checkEmpty(disk, directory, new Set(['lock', replicasDirectoryName]));
+    const ownsLogs = namedLogs === 'own';
+    if (ownsLogs && (await listLogsDirectory(disk, directory)).length > 0) {
+      const message = `${directory} contains logs/; to keep those logs and restore only the default log, add --log _default; to restore every log, use an empty directory`;
+      throw new LogLogError('DIRECTORY_NOT_EMPTY', message);
     }
-    return await restore();
-  } finally {
-    await lock.release();
-  }
+    await createSlots(disk, directory, restoringIdentity, { ownsLogs });
+    return restore();
+  });
 }
 
 async function discard(disk: Disk, directory: string): Promise<void> {
@@ -53,10 +47,12 @@ async function discard(disk: Disk, directory: string): Promise<void> {
     directory,
     new Set([...files, 'identity', 'lock', 'log', replicasDirectoryName]),
   );
-  const segments = segmentsIn(directory);
-  await disk.makeDirectory(segments);
-  for (const name of await disk.list(segments)) await disk.remove(join(segments, name));
-  await disk.syncDirectory(segments);
+  const { ownsLogs } = asFields(
+    await readSlots(disk, directory, restoringIdentity),
+    'the identity',
+  );
+  if (ownsLogs === true) await disk.removeTree(join(directory, replicasDirectoryName));
+  await disk.removeTree(segmentsIn(directory));
   for (const name of files) await disk.remove(join(directory, name));
   await disk.syncDirectory(directory);
 }

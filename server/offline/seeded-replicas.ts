@@ -7,14 +7,15 @@ import { replicasIn, saveLabel } from '../identity/replica-label.js';
 import type { Catalogue } from '../log/catalogue.js';
 import { findRecord, isLive } from '../log/catalogue.js';
 import { hasLeavingMachines } from '../log/role.js';
-import type { LineageEnvironment, StorePosition } from './lineage.js';
-import { isAheadOf, ownIdentity } from './lineage.js';
+import type { LineageEnvironment } from './lineage.js';
 import { endsBeforeRole } from './machine-logs.js';
 import type { NodeNames, StoredLog } from './named-logs.js';
-import { restoreReplica, storedReplicas } from './named-logs.js';
+import { storedReplicas } from './named-logs.js';
 import { OfflineLog } from './offline-log.js';
 import type { Seed, SeededFormat } from './seeded-log.js';
-import { drawLogId, writeSeededLog } from './seeded-log.js';
+import { drawLogId, seedReplica } from './seeded-log.js';
+import type { StorePosition } from './surviving-log.js';
+import { isAheadOf, ownIdentity } from './surviving-log.js';
 import { examineDirectory } from './verify-directory.js';
 
 /** The data directory that receives the replicas. The caller holds its lock. */
@@ -110,11 +111,7 @@ export async function addSeededReplica(
 ): Promise<void> {
   const clusterId = name === machineLogName ? target.machineLogId : drawLogId(environment);
   assert(clusterId !== undefined, 'only a migrated node has a reserved log');
-  await restoreReplica(environment, target.data, name, async (directory) => {
-    await environment.disk.makeDirectory(directory);
-    await writeSeededLog(environment, directory, { ...target, clusterId }, seeds);
-    return {};
-  });
+  await seedReplica(environment, target.data, name, { ...target, clusterId }, seeds);
   await retireForeignReplicas(environment.disk, target, name);
 }
 

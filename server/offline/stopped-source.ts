@@ -5,9 +5,11 @@
  * The node must be the only voter. Its next start then commits every complete batch, so the files need no lock: a node that starts
  * meanwhile only appends to them or trims them.
  */
+import { isDeepStrictEqual } from 'node:util';
 import { genesisChain } from '../../proto/batch.js';
 import { LogLogError } from '../../proto/errors.js';
 import { batchBytesMax } from '../../proto/limits.js';
+import type { Cut, CutEnd } from '../../proto/logs.js';
 import { rolesPeerVersion } from '../../proto/versions.js';
 import { ObjectNames } from '../archive/object-names.js';
 import type { Disk } from '../disk/disk.js';
@@ -15,6 +17,7 @@ import type { Identity } from '../identity/identity.js';
 import { firstVersionOf, loadIdentity } from '../identity/identity.js';
 import type { ArchiveState } from '../log/archive-state.js';
 import { loadBase, pendingInstall, readBase } from '../log/base.js';
+import { logsInCatalogue } from '../log/catalogue.js';
 import { loadCheckpoint } from '../log/checkpoint.js';
 import { isTorn, isUnfinished } from '../log/corruption.js';
 import { LogState } from '../log/log-state.js';
@@ -28,15 +31,15 @@ import {
   readSegmentHeader,
 } from '../log/segment-files.js';
 import { durableEndOf, lastSegmentOf, TruncationRecord } from '../log/truncation.js';
+import type { SourceEnvironment } from './archive-source.js';
+import { withArchive } from './archive-source.js';
 import { downloadAfter } from './archived-batches.js';
 import { ArchivedLog } from './archived-log.js';
 import type { LogCopy } from './backup.js';
 import type { ClusterSource } from './backup-run.js';
 import type { Site } from './backup-sites.js';
 import type { BackupSource } from './backup-update.js';
-import type { SourceEnvironment } from './log-sources.js';
-import { withArchive } from './log-sources.js';
-import { logLocation, logsInCatalogue } from './named-logs.js';
+import { logLocation } from './named-logs.js';
 
 interface StoppedLog {
   readonly directory: string;
@@ -64,16 +67,40 @@ export async function stoppedSource(
     site,
     members: root.state.memberships.at(-1)?.members.map(({ id }) => id) ?? root.identity.members,
     listLogs: async () => records.map(({ name }) => name),
+    takeCut: () => takeCut(disk, data),
     async describe(name) {
       const record = records.find((each) => each.name === name);
       if (name !== undefined && record === undefined)
         throw new LogLogError('UNKNOWN_LOG', `${data} has no log ${name}`);
-      const log = await readLog(disk, record ? logLocation(data, record.key) : data);
-      if (log !== undefined) return describeLog(environment, log);
-      const message = `${data} has no complete replica of the log; start the application, and see 'loglog status'`;
-      throw new LogLogError('UNAVAILABLE', message);
+      return describeLog(environment, await requireLog(disk, data, record?.key));
     },
   };
+}
+
+/** The files of a stopped node are one moment. Reading them twice shows that the node has not started meanwhile. */
+async function takeCut(disk: Disk, data: string): Promise<Cut> {
+  const endOf = ({ identity: { clusterId, lineage }, state }: StoppedLog): CutEnd => ({
+    clusterId,
+    lineage,
+    end: state.endOffset,
+  });
+  const readEnds = async (): Promise<Cut> => {
+    const root = await requireLog(disk, data, undefined);
+    const logs = [endOf(root)];
+    for (const { name, key } of logsInCatalogue(root.state.catalogue))
+      logs.push({ name, ...endOf(await requireLog(disk, data, key)) });
+    return { logs };
+  };
+  const cut = await readEnds();
+  if (isDeepStrictEqual(cut, await readEnds())) return cut;
+  throw new LogLogError('UNAVAILABLE', `a node has started in ${data}; run the command again`);
+}
+
+async function requireLog(disk: Disk, data: string, key: string | undefined): Promise<StoppedLog> {
+  const log = await readLog(disk, key === undefined ? data : logLocation(data, key));
+  if (log !== undefined) return log;
+  const message = `${data} has no complete replica of the log; start the application, and see 'loglog status'`;
+  throw new LogLogError('UNAVAILABLE', message);
 }
 
 async function readLog(disk: Disk, directory: string): Promise<StoppedLog | undefined> {
@@ -173,7 +200,7 @@ async function describeLog(environment: SourceEnvironment, log: StoppedLog): Pro
     // An upgraded log records its version. A backup from before the upgrade must remain the way back.
     refusesEarlierReleases: firstVersionOf(identity) >= rolesPeerVersion,
     reclaimed: to > 0 ? { from, to } : undefined,
-    async copyTo(copy) {
+    async copyTo(copy, end) {
       if (archive && copy.endOffset < localOffset) {
         await withEvicted(environment, clusterId, archive, async (evicted) => {
           await evicted.refresh();
@@ -181,7 +208,7 @@ async function describeLog(environment: SourceEnvironment, log: StoppedLog): Pro
             await copy.append((await downloadAfter(evicted, copy.state.place)).bytes);
         });
       }
-      await copyLocal(disk, log, copy).catch(async (error: unknown) => {
+      await copyLocal(disk, directory, copy, end).catch(async (error: unknown) => {
         if (((await loadBase(disk, directory))?.endOffset ?? 0) === localOffset) throw error;
         throw new LogLogError('OFFSET_TRIMMED', 'the log was trimmed during the backup');
       });
@@ -200,18 +227,14 @@ function withEvicted<T>(
   );
 }
 
-async function copyLocal(
-  disk: Disk,
-  { directory, state }: StoppedLog,
-  copy: LogCopy,
-): Promise<void> {
+async function copyLocal(disk: Disk, directory: string, copy: LogCopy, end: number): Promise<void> {
   const segments = segmentsIn(directory);
   const bases = await listSegments(disk, segments);
-  while (copy.endOffset < state.endOffset) {
+  while (copy.endOffset < end) {
     const offset = copy.endOffset;
     const baseOffset = bases.findLast((each) => each <= offset) ?? offset;
     const nextBase = bases.find((each) => each > offset) ?? Infinity;
-    const count = Math.min(batchBytesMax, nextBase - offset, state.endOffset - offset);
+    const count = Math.min(batchBytesMax, nextBase - offset, end - offset);
     const file = await openSegmentFile(disk, segments, baseOffset);
     try {
       const bytes = await readSegment(file, baseOffset, positionOf(baseOffset, offset), count);

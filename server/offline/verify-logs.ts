@@ -3,13 +3,14 @@ import { join, relative } from 'node:path';
 import { LogLogError } from '../../proto/errors.js';
 import { hasIdentity } from '../identity/identity.js';
 import type { LogRecord } from '../log/catalogue.js';
-import { findRecord } from '../log/catalogue.js';
+import { findRecord, logsInCatalogue } from '../log/catalogue.js';
+import type { SourceEnvironment } from './archive-source.js';
 import { enclosingBackup } from './backup-replacement.js';
-import type { SourceEnvironment, Track } from './log-sources.js';
+import type { Track } from './log-sources.js';
 import { missingLogReason, otherLog, sourceAt, storedLogs, untracked } from './log-sources.js';
 import { endsBeforeRole, endsBeforeRoleError } from './machine-logs.js';
 import type { StoredLog } from './named-logs.js';
-import { logLocation, logsInCatalogue, selectLog } from './named-logs.js';
+import { logLocation, selectLog } from './named-logs.js';
 import type { Examined, OnProgress, VerifyReport } from './verify-directory.js';
 import { examineDirectory } from './verify-directory.js';
 

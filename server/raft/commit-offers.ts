@@ -6,7 +6,7 @@
  * A follower can therefore reveal a batch before the leader knows that it is committed. ReadIndex accounts for that
  * (read-index.ts), and the leader's commit offset alone is no upper bound of what clients have seen.
  */
-import type { Core, Follower, Leader } from './core.js';
+import type { Core, Follower, Leader, RaftState } from './core.js';
 import { advanceCommit } from './core.js';
 import type { Progress } from './peer-progress.js';
 import { isPairQuorum } from './quorum.js';
@@ -15,7 +15,8 @@ import { sendHeartbeat } from './read-index.js';
 
 /** Sends an offer or a commit notice, if either is news to the peer. Periodic heartbeats make up for a lost one. */
 export function announceCommit(core: Core, leader: Leader, peer: Progress): void {
-  const { durableOffset, commitOffset } = core.state.log;
+  const { commitOffset } = core.state.log;
+  const durableOffset = Math.min(core.state.log.durableOffset, leader.commitLimit ?? Infinity);
   const announcedOffset = Math.max(peer.sentCommitOffset, peer.offeredOffset);
   if (durableOffset > Math.max(announcedOffset, commitOffset) && mayOffer(core, leader, peer)) {
     peer.offeredOffset = durableOffset;
@@ -40,6 +41,13 @@ function mayOffer(core: Core, leader: Leader, peer: Progress): boolean {
     matchOffset < leader.committed.earlierOffset;
   if (leader.peers.some(lags)) return false;
   return isSettled && isPairQuorum(membership, core.options.id, peer.id);
+}
+
+/** No client can have seen the log after this offset, unless a later leader exists. Undefined if this node cannot tell. */
+export function visibleEnd({ role, log }: RaftState): number | undefined {
+  if (role.type !== 'leader') return undefined;
+  if (log.commitOffset <= role.startOffset && !role.isCommitKnown) return undefined;
+  return Math.max(log.commitOffset, ...role.peers.map(({ offeredOffset }) => offeredOffset));
 }
 
 /** Commits the part of the offer that this follower could acknowledge. */

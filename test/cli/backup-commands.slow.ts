@@ -10,7 +10,12 @@ import { Node, open } from '../../index.js';
 import { buildBatch } from '../../proto/batch.js';
 import { loadIdentity, storedReplicas, systemDisk } from '../../server/index.js';
 import { cursorBody } from '../../server/log/cursors.js';
-import { commitReplacement, keptIn, stagingIn } from '../../server/offline/backup-replacement.js';
+import {
+  commitReplacement,
+  saveRetirement,
+  keptIn,
+  stagingIn,
+} from '../../server/offline/backup-replacement.js';
 import { OfflineLog } from '../../server/offline/offline-log.js';
 import { ownProposal } from '../../server/replica/proposal.js';
 import { collect, textsOf } from '../client/helpers.js';
@@ -159,7 +164,8 @@ t.test('a copy in before-OFFSET takes its other logs from the enclosing backup',
   // Replace the default log as a run does after reclaiming.
   await rm(at('newer/logs'), { recursive: true });
   await rename(at('newer'), stagingIn(at('outer')));
-  await commitReplacement(systemDisk, at('outer'), 'keep');
+  await saveRetirement(systemDisk, at('outer'), 'keep');
+  await commitReplacement(systemDisk, at('outer'));
   await loglog('backup outer --data growing');
 
   const kept = keptIn('outer', 0);

@@ -1,13 +1,10 @@
-/** The node that a restore runs migrates the machines of an earlier release, while the restore deletes missing machine logs. */
-import assert from 'node:assert/strict';
-import { rename, rm } from 'node:fs/promises';
+/** The node that a restore runs migrates the machines of an earlier release. */
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Test } from 'tap';
 import t from 'tap';
 import { quiet } from '../../common/logger.js';
-import { giveUpMachineLogs } from '../../embed/missing-machine-logs.js';
 import { open } from '../../index.js';
-import { storedReplicas, systemDisk } from '../../server/index.js';
 import { restoreInto } from './archived-shop.js';
 import { current, loglog } from './releases.js';
 import { unpackFixture } from './stored-cluster-fixtures.js';
@@ -24,30 +21,6 @@ async function migrated(t: Test): Promise<[root: string, directory: string]> {
   await instance.client.log(name).end();
   return [root, directory];
 }
-
-t.test('a machine log that a migration has just completed is not deleted', async (t) => {
-  const [root, directory] = await migrated(t);
-  const replica = (await storedReplicas(systemDisk, directory)).find((each) => each.name === name);
-  assert.ok(replica !== undefined);
-  const aside = join(root, 'aside');
-  await rename(replica.location, aside);
-
-  /** The log is ready, and its source has not yet dropped the cursors of the machines. */
-  const deletedAfter = async (beforeListing: () => Promise<void>): Promise<string[]> => {
-    const deleted: string[] = [];
-    const client = {
-      log: () => ({ cursors: async () => [{ name: 'machine/balances' }] }),
-      logs: {
-        list: () => beforeListing().then(() => ({ logs: [{ name, state: 'ready' }] })),
-        delete: async (log: string) => deleted.push(log),
-      },
-    };
-    await giveUpMachineLogs(client as never, directory, undefined);
-    return deleted;
-  };
-  t.same(await deletedAfter(async () => undefined), [name], 'a missing one is migrated again');
-  t.same(await deletedAfter(() => rename(aside, replica.location)), [], 'a new one is kept');
-});
 
 t.test('a partial restore succeeds without a machine log and its source', async (t) => {
   const [root, directory] = await migrated(t);

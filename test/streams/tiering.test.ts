@@ -1,7 +1,7 @@
 /** Stream tiering on a simulated cluster, one behaviour at a time. */
 import t from 'tap';
 import { KeyValueStore } from '../../machine/store/key-value-store.js';
-import { restoreArchive } from '../../server/offline/archive-restore.js';
+import { restoreArchive } from '../support/one-log.js';
 import { livePacks } from '../../streams/state/extents.js';
 import type { Gateway } from '../../streams/service/gateway.js';
 import { applyCommand } from '../../streams/state/apply.js';

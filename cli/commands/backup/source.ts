@@ -32,8 +32,9 @@ export async function withSource(
       return await work(source);
     }
   } catch (error) {
-    // If the application has started meanwhile, a write in progress can look like damage.
-    if (asLogLogError(error).code !== 'DATA_CORRUPT' || !(await isLocked(data))) throw error;
+    // If the application has started meanwhile, a write in progress can look like damage, and the ends of the logs move.
+    const mayHaveStarted = ['DATA_CORRUPT', 'UNAVAILABLE'].includes(asLogLogError(error).code);
+    if (!mayHaveStarted || !(await isLocked(data))) throw error;
   }
   return withRunning({ ...options, data }, work);
 }

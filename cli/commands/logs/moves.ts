@@ -10,7 +10,7 @@ import type { UnregisteredReplica } from '../../../proto/logs.js';
 import { allLogs } from '../../../proto/logs.js';
 import { machineLogName } from '../../../proto/machine-log.js';
 import { examples, parseLogName, timeoutOption, withClient } from '../../shared/command-options.js';
-import { printResult, warn } from '../../shared/output.js';
+import { printLines, printResult, warn } from '../../shared/output.js';
 import { withProgress } from '../../shared/progress.js';
 import { listWithZones, warnOfPlacement, warnOfPlan } from '../../shared/zone-warnings.js';
 import type { Move, Plan } from '../../../common/log-plans.js';
@@ -136,10 +136,10 @@ async function adoptSelected(
     ? await restoreRoutes(client, options)
     : 0;
   if (copies.length + routes > 0) return;
-  const what = wanted === undefined ? '' : ` of ${wanted}`;
+  if (wanted === undefined) return options.json ? undefined : printLines('every log is registered');
   throw new LogLogError(
     'UNKNOWN_LOG',
-    `no running node has an unregistered replica${what}; see 'loglog logs list'; omit this command after a 'loglog restore' without --log, which adopts the logs itself`,
+    `no running node has an unregistered replica of ${wanted}; see 'loglog logs list'; omit this command after a 'loglog restore' without --log, which registers the logs itself`,
   );
 }
 

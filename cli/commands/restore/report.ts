@@ -22,18 +22,17 @@ export function reportLog(
 export function reportDirectory(
   options: JsonOption,
   request: RestoreRequest,
-  { restored, contents }: RestoredDirectory,
-  backupTimeMs: number | undefined,
+  { restored, timeMs, contents }: RestoredDirectory,
 ): Promise<void> {
   const { source, data, id, clusterName } = request;
-  const result = resultOf(request, restored, backupTimeMs);
+  const result = resultOf(request, restored, timeMs);
   const counts = Object.entries(
     contents ? { ...contents.application, 'named logs': contents.logs } : {},
   ).map(([kind, count]) => `${kind}: ${count === countedMax ? 'at least ' : ''}${count}`);
   return printResult(
     options,
     { ...result, logs: contents?.logs, ...contents?.application },
-    `restored ${data} as node ${id} of cluster ${clusterName}, as of ${result.time ?? 'the last backup'}`,
+    `restored ${data} as node ${id} of cluster ${clusterName}, as of ${result.time}`,
     contents ? counts.join(', ') : `only the default log, up to offset ${restored.endOffset}`,
     ...archiveLines(source, restored).slice(1),
     contents
@@ -45,10 +44,9 @@ export function reportDirectory(
 function resultOf(
   { data, id, clusterName }: RestoreRequest,
   restored: RestoreResult,
-  backupTimeMs?: number,
-): RestoreResult & Record<'directory' | 'id' | 'clusterName' | 'time', string | undefined> {
-  const timeMs = 'lastTimeMs' in restored ? restored.lastTimeMs : backupTimeMs;
-  const time = timeMs === undefined ? undefined : new Date(timeMs).toISOString();
+  timeMs = restored.lastTimeMs,
+): RestoreResult & Record<'directory' | 'id' | 'clusterName' | 'time', string> {
+  const time = new Date(timeMs).toISOString();
   return { ...restored, directory: data, id, clusterName, time };
 }
 

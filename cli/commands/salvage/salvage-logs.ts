@@ -3,7 +3,7 @@
  * A new cluster or named log gets a new id, so a store that was not salvaged is never rebuilt from one that was.
  */
 import { join } from 'node:path';
-import { LogLogError } from '../../../proto/errors.js';
+import { asLogLogError, LogLogError } from '../../../proto/errors.js';
 import type { SeededCluster } from '../../../server/index.js';
 import { createSeededLog, defaultLogIdIn, whileLocked } from '../../../server/index.js';
 import { machineName as streamsMachine } from '../../../streams/state/stream-command.js';
@@ -60,10 +60,17 @@ async function salvageCluster(
     "pass only stores of log _machines, and afterwards run 'loglog salvage' for those of each named log",
   );
   const salvaged = own.map((store) => salvagedFrom(store));
-  await createSeededLog(environment, data, cluster, own.map(seedOf), async (format) => {
-    const target = { ...format, data, catalogue: [] };
-    if (root !== undefined)
-      salvaged.push(...(await salvageShards(root, shardStores, target, onWarning)));
+  await createSeededLog(environment, data, cluster, own.map(seedOf), {
+    async addReplicas(format) {
+      const target = { ...format, data, catalogue: [] };
+      if (root !== undefined)
+        salvaged.push(...(await salvageShards(root, shardStores, target, onWarning)));
+    },
+    onFailure({ log, error }) {
+      const { code, message } = asLogLogError(error);
+      if (code === 'RESOURCE_EXHAUSTED' || code === 'DISK_FAILED') throw error;
+      onWarning(`cannot recover the replica of log ${log}: ${message}`, [log]);
+    },
   });
   // With this directory, commands such as `loglog logs adopt` can run the node before its application starts.
   await environment.disk.makeDirectory(join(data, 'streams'));

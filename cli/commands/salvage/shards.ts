@@ -180,7 +180,7 @@ function warnOfMissing({ prefix, logs }: Route, missing: readonly string[], warn
   warn(
     `the streams under '${prefix}' in ${names.join(', ')} were not salvaged, because no store has them; ` +
       'restore those logs, or repeat this command with an empty directory and the stores in streams/shards of the ' +
-      'other nodes; to create them empty, adopt the others and run ' +
+      'other nodes; to create them empty, run ' +
       quotedCommand('streams shard', [prefix], ['--logs', String(logs.length)]),
     names,
   );

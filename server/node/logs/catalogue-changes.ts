@@ -14,6 +14,7 @@ import {
   findByName,
   idOf,
   namedLogsIn,
+  replicaCountDefault,
 } from '../../log/catalogue.js';
 import { isMachineLog, logIdOf, machineLogName } from '../../../proto/machine-log.js';
 import type { LeaderReport } from '../../peers/host-report.js';
@@ -23,8 +24,6 @@ import { checkReplicaCount, Placement, replicaCounts } from './placement.js';
 
 /** A creation that has made no progress for this long starts over when it is requested again. */
 export const creationMsMax = 15_000;
-
-const replicaCountDefault = 3;
 
 const retentionMin = {
   retainBytes: 64 * 1024,
@@ -207,8 +206,7 @@ function move({ key, nodes }: ChangeOf<'move'>, context: ChangeContext): LogReco
 function remove({ key, owner }: ChangeOf<'delete'>, context: ChangeContext): LogRecord[] {
   if (findRecord(context.catalogue, key)?.state === 'deleted') return [];
   const record = liveRecord(key, context);
-  // A restore gives up a reserved log that its source lacks.
-  if (owner !== machineLogName) checkNotReserved(record, 'cannot be deleted');
+  checkNotReserved(record, 'cannot be deleted');
   if (record.owner !== undefined && owner !== record.owner) {
     throw rejected(`log ${record.name} is used by ${record.owner} and cannot be deleted`);
   }

@@ -30,8 +30,9 @@ import { batchesOf } from '../../log/recent.js';
 import { hasLeavingMachines, isSeparating, roleBody } from '../../log/role.js';
 import { segmentsIn } from '../../log/segment.js';
 import { trimBody } from '../../log/trim.js';
-import type { LineageEnvironment, OwnBatch } from '../../offline/lineage.js';
-import { beginRestoredLineage } from '../../offline/lineage.js';
+import type { LineageEnvironment } from '../../offline/lineage.js';
+import { beginLineage } from '../../offline/lineage.js';
+import type { OwnBatch } from '../../offline/offline-log.js';
 import { OfflineLog } from '../../offline/offline-log.js';
 import { firstIncarnation, peerVersions } from '../../raft/types.js';
 import type { Replica } from '../../replica/replica.js';
@@ -220,7 +221,8 @@ async function copy(
     await log.close();
   }
   const sourceLineage = identity.lineage;
-  await beginRestoredLineage(environment, directory, identity, {
+  await beginLineage(environment, directory, {
+    cluster: identity,
     completesUpgrade: true,
     firstBatches: (lineage) => [
       ['role', roleBody({ holds: 'machines', copied: { lineage, sourceLineage } })],

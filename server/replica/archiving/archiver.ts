@@ -1,4 +1,5 @@
 /** Runs the archive tasks while this node leads, and reports their progress. */
+import { namedLogArchive } from '../../../common/parse/archive-url.js';
 import { LogLogError } from '../../../proto/errors.js';
 import type { SaveCursorRequest, TrimReply } from '../../../proto/service.js';
 import type { ArchiveStatus } from '../../../proto/node-status.js';
@@ -14,7 +15,7 @@ import { SharedDirectory } from './shared-directory.js';
 import { UploadSession } from './upload-session.js';
 
 /** How long a leader that shuts down waits for its last upload. */
-const flushMsMax = 1500;
+export const flushMsMax = 1500;
 
 /** A new leader reports no lag for this long, unless it has listed the archive or failed to. */
 const unknownLagMsMax = 10_000;
@@ -37,6 +38,8 @@ export class Archiver {
     timeMs: undefined,
   };
   #reportedShardProblem: string | undefined;
+  /** Where this log ends in the newest archived cut that this node has heard of. */
+  #cutOffset: number | undefined;
 
   constructor(context: ArchiveContext) {
     this.#context = context;
@@ -146,6 +149,20 @@ export class Archiver {
     return this.#removal().evict(before, request);
   }
 
+  /**
+   * Uploads the log up to `end` without waiting for the interval. Returns how far it can be restored, or undefined unless this
+   * node archives it as a part of `clusterUrl`.
+   */
+  uploadUpTo(clusterUrl: string, end: number): number | undefined {
+    const { name } = this.#context.settings;
+    const url = name === undefined ? clusterUrl : namedLogArchive(clusterUrl, name);
+    return this.#review()?.uploads.uploadUpTo(url, end);
+  }
+
+  noteCut(end: number): void {
+    this.#cutOffset = Math.max(end, this.#cutOffset ?? 0);
+  }
+
   /** Tries to upload the rest of the log before a shutdown. */
   async flush(): Promise<void> {
     const flushed = this.#review()?.uploads.flush();
@@ -215,9 +232,13 @@ export class Archiver {
   /** Without a listing of a restorable archive, the whole local part counts as lag. */
   get #archivedOffset(): number | undefined {
     if (this.#leadership === undefined || !this.isEnabled) return undefined;
-    const { store, clock } = this.#context;
+    const { store, clock, settings } = this.#context;
     const { uploads, sinceMs } = this.#leadership;
-    if (uploads.restorableOffset !== undefined) return uploads.restorableOffset;
+    // A restore of several logs ends at a cut, so what was uploaded after it counts as lag.
+    const isAlone = settings.name === undefined && store.committed.catalogue.length === 0;
+    const cutOffset = isAlone ? Infinity : this.#cutOffset;
+    if (uploads.restorableOffset !== undefined && cutOffset !== undefined)
+      return Math.min(uploads.restorableOffset, cutOffset);
     const isStarting =
       uploads.problem === undefined && clock.monotonicMs() - sinceMs < unknownLagMsMax;
     return isStarting ? undefined : store.log.firstOffset;

@@ -24,6 +24,9 @@ const retryMsMax = 8000;
 const listIntervalMs = 3_600_000;
 const listIntervalWithFaultMs = 60_000;
 
+/** After an upload for a cut, the next cut has this much longer than the interval to ask for one. Otherwise each would cost two. */
+const cutGraceMs = 3000;
+
 const cleanupIntervalMs = 60_000;
 const warningIntervalMs = 60_000;
 
@@ -38,6 +41,8 @@ export class UploadSession {
   #uploader: Uploader | undefined;
   /** An offset after the `archive` batch: a restore needs the log at least up to that batch. */
   #manifestOffset: number | undefined;
+  /** A cut waits for the log up to this offset. */
+  #wantedOffset = 0;
   #running: Promise<void> | undefined;
   #failure: string | undefined;
   /** Describes a missing or wrong object of the evicted part. */
@@ -115,6 +120,14 @@ export class UploadSession {
     this.#dueMs.retry = 0;
     this.run();
     await this.#running;
+  }
+
+  /** Starts an upload up to `end`, and returns the archived offset. Undefined unless the log can be restored from `url`. */
+  uploadUpTo(url: string, end: number): number | undefined {
+    this.#wantedOffset = Math.max(this.#wantedOffset, end);
+    const archived = url === this.#url ? this.uploader?.endOffset : undefined;
+    if (archived === undefined || archived < end) this.run();
+    return archived;
   }
 
   /** Requests a new listing if `isOutdated` or a gap was found, which a trim may have removed. */
@@ -199,14 +212,15 @@ export class UploadSession {
     const { store, clock, settings, nowMs } = this.#context;
     const hasManifest = this.uploader !== undefined;
     const startMs = clock.monotonicMs();
-    const isTailDue = this.#isDue('tail') || !hasManifest;
+    const isWanted = uploader.endOffset < this.#wantedOffset;
+    const isTailDue = this.#isDue('tail') || !hasManifest || isWanted;
     const hasTail = isTailDue && uploader.endOffset < store.readableOffset;
     if (!hasTail && !this.#isDue('cleanup')) return false;
     if (hasTail) {
       const { prefix } = uploader.inventory.bucket.names;
       if (!(await this.#isCurrent(uploader, `${prefix}tail/`))) return true;
       await this.#inTurn(() => uploader.uploadTail());
-      this.#dueMs.tail = startMs + settings.archiveIntervalMs;
+      this.#dueMs.tail = startMs + settings.archiveIntervalMs + (isWanted ? cutGraceMs : 0);
       this.#dueMs.cleanup = 0;
       if (!hasManifest) return true;
     }

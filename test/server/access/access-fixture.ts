@@ -158,6 +158,7 @@ export const calls: Readonly<Record<keyof NodeApi, (service: NodeApi) => Promise
   readCursors: unary((service, signal) => service.readCursors({}, signal)),
   readBase: unary((service, signal) => service.readBase({ position: 0 }, signal)),
   listLogs: unary((service, signal) => service.listLogs({ linearizable: false }, signal)),
+  takeCut: unary((service, signal) => service.takeCut({}, signal)),
   changeLogs: unary((service, signal) =>
     service.changeLogs({ change: { type: 'create', name: 'audit' } }, signal),
   ),

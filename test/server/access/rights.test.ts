@@ -41,6 +41,7 @@ const needed: Readonly<Record<keyof NodeApi, Right | null>> = {
   changeMembers: 'admin',
   listLogs: null,
   changeLogs: 'admin',
+  takeCut: 'read',
   relay: 'read',
 };
 const callNames = Object.keys(calls) as (keyof NodeApi)[];

@@ -1,5 +1,5 @@
 /** A simulated node with archived named logs, and the offline commands for it. */
-import type { RestoreRequest } from '../../../server/offline/restore-logs.js';
+import type { RestoreRequest } from '../../../server/offline/restored-replicas.js';
 import { restoreAll } from '../../../server/offline/restore-logs.js';
 import { verifyAll } from '../../../server/offline/verify-logs.js';
 import { offlineEnvironment } from '../../../testing/disaster-recovery.js';
@@ -64,30 +64,23 @@ export class ArchivedLogs {
     disk: MemoryDisk,
     changes: Partial<RestoreRequest> = {},
   ): Promise<readonly string[]> {
-    this.copied = [];
     this.failures = [];
     const outcome = restoreAll(
       offlineEnvironment(this.site.cluster, disk),
       { ...request, ...changes },
       {
-        onRestored: async ({ name }) => void this.copied.push(name),
         onFailure: ({ error }) => this.failures.push((error as Error).message),
       },
     );
     return (await this.site.run(outcome)).omitted;
   }
 
-  /** Replaces the node with a restored one, adopts its logs and lets it archive them. */
+  /** Replaces the node with a restored one, and lets it archive its logs. */
   async startFrom(disk: MemoryDisk): Promise<void> {
     const { site } = this;
     site.crash('n1');
     site.cluster.node('n1').disk = disk;
     await site.start('n1');
-    await site.pass(3000);
-    const client = site.cluster.client();
-    for (const { key } of (await site.run(client.logs.list())).unregistered)
-      await site.run(client.logs.adopt(key, { replace: true }));
-    await site.run(client.close());
-    await site.pass(3000);
+    await site.pass(6000);
   }
 }

@@ -6,7 +6,6 @@ import type { Gateway } from '../../../streams/service/gateway.js';
 import { openGateway } from '../../../streams/service/open-gateway.js';
 import { readBytes } from '../../../streams/state/stream-page.js';
 import type { StreamRecord } from '../../../streams/state/stream-record.js';
-import { adoptMachineLog } from '../../../testing/disaster-recovery.js';
 import type { MemoryDisk } from '../../../testing/memory-disk.js';
 import { ProcessClock } from '../../../testing/process-clock.js';
 import type { ClusterOptions } from '../../../testing/simulated-cluster.js';
@@ -35,7 +34,6 @@ export class Site {
     for (const [url, { objects }] of original.objectStores)
       for (const [name, bytes] of objects) cluster.objectStore(url).objects.set(name, bytes);
     cluster.node('n1').disk = disk;
-    await adoptMachineLog(cluster, cluster.node('n1'));
     await cluster.begin();
     return Site.on(cluster, Infinity);
   }

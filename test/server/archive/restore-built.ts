@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { fileHeaderBytes } from '../../../server/log/segment.js';
 import type { Restored, RestoreOptions } from '../../../server/offline/archive-restore.js';
-import { restoreArchive } from '../../../server/offline/archive-restore.js';
+import { restoreArchive } from '../../support/one-log.js';
 import { MemoryDisk } from '../../../testing/memory-disk.js';
 import { seededRandom } from '../../../testing/seeded-random.js';
 import type { BuiltArchive } from './built-archive.js';

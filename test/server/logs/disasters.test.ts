@@ -6,7 +6,7 @@ import {
   saveLabel,
 } from '../../../server/identity/replica-label.js';
 import { loadIdentity } from '../../../server/identity/identity.js';
-import { recoverNode } from '../../../server/offline/lineage.js';
+import { recoverNode } from '../../support/one-log.js';
 import { backUp, restore, startAlone } from '../../../testing/disaster-recovery.js';
 import type { MemoryDisk } from '../../../testing/memory-disk.js';
 import { clusterName, directory } from '../../../testing/simulated-cluster.js';

@@ -4,7 +4,7 @@ import type { Client } from '../../../index.js';
 import { KeyValueStore } from '../../../machine/store/key-value-store.js';
 import { internal } from '../../../client/internal.js';
 import { Machine } from '../../../index.js';
-import { recoverNode } from '../../../server/offline/lineage.js';
+import { recoverNode } from '../../support/one-log.js';
 import type { ReplicaRecoverOptions } from '../../../server/offline/named-logs.js';
 import { recoverReplica, storedReplicas } from '../../../server/offline/named-logs.js';
 import { Host } from '../../../host/host.js';

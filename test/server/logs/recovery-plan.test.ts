@@ -1,6 +1,6 @@
 import t from 'tap';
 import type { LogRecord } from '../../../server/log/catalogue.js';
-import { isAheadOf } from '../../../server/offline/lineage.js';
+import { isAheadOf } from '../../../server/offline/surviving-log.js';
 import { planRecovery } from '../../../server/offline/recovery-plan.js';
 
 const three = ['n1', 'n2', 'n3'];

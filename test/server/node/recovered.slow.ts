@@ -1,7 +1,8 @@
 import { rm } from 'node:fs/promises';
 import t from 'tap';
 import { systemClock, systemRandom } from '../../../common/system.js';
-import { recoverNode, systemDisk } from '../../../server/index.js';
+import { systemDisk } from '../../../server/index.js';
+import { recoverNode } from '../../support/one-log.js';
 import { collect, textsOf } from '../../client/helpers.js';
 import { EmbeddedCluster } from '../../support/embedded-cluster.js';
 

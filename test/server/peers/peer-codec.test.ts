@@ -39,6 +39,7 @@ const item: fc.Arbitrary<Item> = record(
 const items = fc.array(item, { maxLength: 8 });
 
 /** Every kind of message, by its name; `requiredKeys` keeps the optional fields optional. */
+const keyedEnds = fc.array(record({ key: fc.string(), term: integer, end: integer }));
 const kinds: { [Type in PeerMessage['type']]: fc.Arbitrary<object> } = {
   voteRequest: record({
     preVote: fc.boolean(),
@@ -98,6 +99,11 @@ const kinds: { [Type in PeerMessage['type']]: fc.Arbitrary<object> } = {
   repairReply: record({ id: integer, items, lost: fc.boolean() }),
   sampleRequest: record({ id: integer, length: integer }),
   sample: record({ id: integer, padding: bytes({ maxLength: 400 }) }),
+  cutRequest: record(
+    { id: integer, step: fc.string(), ends: keyedEnds, holdMs: integer, archive: fc.string() },
+    ['id', 'step', 'ends'],
+  ),
+  cutReply: record({ id: integer, ends: keyedEnds }),
   admitted: record({ incarnation: integer }),
   superseded: record({ incarnation: integer }),
 };

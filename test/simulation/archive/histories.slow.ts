@@ -1,6 +1,6 @@
 /** Archives that hold another history of the same lineage, or damaged objects. */
 import t from 'tap';
-import { restoreArchive } from '../../../server/offline/archive-restore.js';
+import { restoreArchive } from '../../support/one-log.js';
 import { startAlone } from '../../../testing/disaster-recovery.js';
 import { clusterName, directory } from '../../../testing/simulated-cluster.js';
 import { collect } from '../../client/helpers.js';

@@ -3,7 +3,7 @@ import t from 'tap';
 import { Streams } from '../../../index.js';
 import type { Machine } from '../../../index.js';
 import { restoreAll } from '../../../server/offline/restore-logs.js';
-import { adoptMachineLog, offlineEnvironment } from '../../../testing/disaster-recovery.js';
+import { offlineEnvironment } from '../../../testing/disaster-recovery.js';
 import { MemoryDisk } from '../../../testing/memory-disk.js';
 import { clusterName, directory } from '../../../testing/simulated-cluster.js';
 import { queue } from '../../records/job-cluster.js';
@@ -56,7 +56,6 @@ async function restoredAt(original: Application, point: Point): Promise<unknown>
   await app.run(restoreAll(offlineEnvironment(cluster, disk), { ...request, until }, observer));
   if (failures.length > 0) return failures;
   app.jump(point.timeMs - cluster.clock.wallMs());
-  await adoptMachineLog(cluster, cluster.node('n1'));
   await app.run(app.open());
   await cluster.clock.pass(1500);
   for (const { key } of (await app.run(app.client.logs.list())).unregistered)

@@ -47,13 +47,10 @@ async function restored(original: Site, source: MemoryDisk): Promise<Site> {
   const environment = offlineEnvironment(original.cluster, disk);
   assert.deepEqual((await original.run(restoreAll(environment, request))).omitted, []);
   await disk.removeTree(backup);
-  const replicas = await storedReplicas(disk, directory);
   // Clusters with the same seed would draw the same producer IDs and incarnations.
   const seed = original.cluster.random.bytes(4).readUInt32LE();
   const site = await Site.from(disk, original, { seed });
   await site.pass(2000);
-  for (const { key = '' } of replicas)
-    await site.run(site.admin.logs.adopt(key, { replace: true }));
   return site;
 }
 
@@ -293,29 +290,6 @@ t.test('the backup of a stopped node includes its evicted entries', async (t) =>
   const source = await stopped(site, copyOf(data));
   await site.run(backUpSource(source, backup, { disk, clock: site.cluster.clock }));
   t.same(await contentsOf(await restored(site, disk)), { a: texts.join('') });
-});
-
-t.test('a member without replicas does not replace the named logs unasked', async (t) => {
-  const site = await Site.start({ size: 3 });
-  const { nodes } = await site.run(site.admin.logs.create('a', { replicaCount: 1 }));
-  await site.run(site.admin.changeMembers({ type: 'finalize' }));
-  const source = new MemoryDisk();
-  await site.run(backUp(site.admin, backup, 10_000, source));
-  for (const id of ['n1', 'n2', 'n3', 'new']) {
-    const environment = offlineEnvironment(site.cluster, copyOf(source));
-    const restoring = site.run(
-      restoreAll(environment, { ...request, id, namedLogs: 'unless-remote' }),
-    );
-    if ([...nodes, 'new'].includes(id)) {
-      t.same((await restoring).omitted, [], id);
-      continue;
-    }
-    await t.rejects(restoring, { code: 'CONFIG_INVALID', message: /--log _default; .* --all/ }, id);
-    const namedLogs =
-      id === ['n1', 'n2', 'n3'].find((each) => !nodes.includes(each)) ? 'all' : 'none';
-    const { omitted } = await site.run(restoreAll(environment, { ...request, id, namedLogs }));
-    t.same(omitted, namedLogs === 'all' ? [] : ['_machines', 'a'], 'the advice works');
-  }
 });
 
 t.test('a log without any replica is unavailable, not empty', async (t) => {

@@ -5,8 +5,8 @@ import { runningSource } from '../../../cli/commands/backup/running-source.js';
 import { runBackup } from '../../../server/index.js';
 import { hasUnfinishedRun } from '../../../server/offline/backup-progress.js';
 import type { BackupUpdate } from '../../../server/offline/backup-update.js';
-import { recoverNode } from '../../../server/offline/lineage.js';
-import { recoverReplica, storedReplicas } from '../../../server/offline/named-logs.js';
+import { recoverCluster } from '../../../server/offline/recover-logs.js';
+import { storedReplicas } from '../../../server/offline/named-logs.js';
 import { restoreAll } from '../../../server/offline/restore-logs.js';
 import { verifyDirectory } from '../../../server/offline/verify-directory.js';
 import { offlineEnvironment } from '../../../testing/disaster-recovery.js';
@@ -260,9 +260,7 @@ t.test('after a restore or a recovery, the backup of the earlier history is kept
   await site.cluster.close();
   const survivor = nodes[0]?.disk ?? assert.fail();
   const environment = { disk: survivor, clock, random };
-  for (const replica of await site.run(storedReplicas(survivor, directory)))
-    await site.run(recoverReplica(environment, directory, replica, { id: 'n1', clusterName }));
-  await site.run(recoverNode(environment, directory, 'n1', clusterName));
+  await site.run(recoverCluster(environment, { data: directory, id: 'n1', clusterName }));
   const recovered = await Site.from(survivor, site);
   await moveOn(recovered);
   t.ok((await recovered.localBytes()) < 200_000, 'the recovered cluster reclaims');

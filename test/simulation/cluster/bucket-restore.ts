@@ -1,6 +1,6 @@
 /** Restores a cluster from nothing but a snapshot of its archive. */
 import { loadIdentity } from '../../../server/identity/identity.js';
-import { restoreArchive } from '../../../server/offline/archive-restore.js';
+import { restoreArchive } from '../../support/one-log.js';
 import { verifyArchive } from '../../../server/offline/archive-verify.js';
 import { clusterName, directory, SimulatedCluster } from '../../../testing/simulated-cluster.js';
 import { readAll } from './read-all.js';

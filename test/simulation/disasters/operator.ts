@@ -3,13 +3,13 @@ import assert from 'node:assert/strict';
 import { dirname } from 'node:path';
 import { furthestOf } from '../../../cli/commands/survey.js';
 import type { Disk } from '../../../server/disk/disk.js';
-import { recoverNode } from '../../../server/offline/lineage.js';
 import type { StoredLog } from '../../../server/offline/named-logs.js';
-import { recoverReplica, storedReplicas } from '../../../server/offline/named-logs.js';
-import { inspectForRecovery, machineLogToRecover } from '../../../server/offline/recovery-plan.js';
+import { storedReplicas } from '../../../server/offline/named-logs.js';
+import { recoverCluster, recoverNamedLog } from '../../../server/offline/recover-logs.js';
+import { resetNode } from '../../../server/offline/set-aside.js';
 import type { VerifyReport } from '../../../server/offline/verify-directory.js';
 import { verifyDirectory } from '../../../server/offline/verify-directory.js';
-import { adoptMachineLog, offlineEnvironment } from '../../../testing/disaster-recovery.js';
+import { offlineEnvironment } from '../../../testing/disaster-recovery.js';
 import { MemoryDisk } from '../../../testing/memory-disk.js';
 import type { SimulatedNode } from '../../../testing/simulated-cluster.js';
 import { clusterName, directory } from '../../../testing/simulated-cluster.js';
@@ -68,7 +68,7 @@ export async function mount(site: Site, backup: MemoryDisk, app: App): Promise<v
 }
 
 /** Empties the data directory. Sometimes the stores in it survive, as if they were kept on another volume. */
-export async function wipe(site: Site, app: App, keepsNamedLogs = false): Promise<void> {
+export async function wipe(site: Site, app: App): Promise<void> {
   await command(site, app, async ({ disk }) => {
     for (const name of await disk.list(directory)) {
       const path = `${directory}/${name}`;
@@ -76,10 +76,17 @@ export async function wipe(site: Site, app: App, keepsNamedLogs = false): Promis
         .disk.files()
         .some((file) => file.path === path);
       if (isFile) await disk.remove(path);
-      else if (name !== 'logs' || !keepsNamedLogs) await disk.removeTree(path);
+      else await disk.removeTree(path);
     }
     await disk.syncDirectory(directory);
   });
+  for (const name of ['streams', 'jobs'] as const)
+    if (site.dice.below(3) > 0) app.disks.delete(name);
+}
+
+/** `loglog reset`. The simulated stores are not on the node's disk, so they sometimes survive as in `wipe`. */
+export async function reset(site: Site, app: App): Promise<void> {
+  await command(site, app, ({ disk }) => resetNode(disk, directory), true);
   for (const name of ['streams', 'jobs'] as const)
     if (site.dice.below(3) > 0) app.disks.delete(name);
 }
@@ -112,22 +119,10 @@ export async function recover(site: Site, app: App, log: LogName): Promise<void>
     site,
     app,
     async (environment) => {
-      const names = { id: app.name, clusterName };
-      if (log === 'orders') {
-        const replica = (await replicaOf(environment.disk, log)) ?? assert.fail();
-        return recoverReplica(environment, directory, replica, names);
-      }
-      const root = await inspectForRecovery(environment, directory, names);
-      const replicas = await storedReplicas(environment.disk, directory);
-      const replica = await machineLogToRecover(environment, root, replicas, names);
-      const recovered = await recoverReplica(
-        environment,
-        directory,
-        replica ?? assert.fail(),
-        names,
-      );
-      await recoverNode(environment, directory, app.name, clusterName);
-      return recovered;
+      if (log === 'orders')
+        return (await recoverNamedLog(environment, targetOn(app), log)).recovered;
+      const { named } = await recoverCluster(environment, targetOn(app));
+      return named.find((each) => each.log === log) ?? assert.fail();
     },
     true,
   );
@@ -136,7 +131,6 @@ export async function recover(site: Site, app: App, log: LogName): Promise<void>
 
 /** Starts the node as the only member, and adds the others, whose default logs must be gone. */
 export async function regrow(site: Site, first: App): Promise<void> {
-  await adoptMachineLog(site.cluster, nodeOf(first));
   await site.run(first.start({ peers: { [first.name]: nodeOf(first).peerAddress } }));
   site.admin = site.cluster.client('admin');
   for (const app of site.apps.filter((each) => each !== first)) {

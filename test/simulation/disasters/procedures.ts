@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { snapshotOf } from '../../../machine/snapshots/detached-snapshot.js';
 import { KeyValueStore } from '../../../machine/store/key-value-store.js';
-import type { RestoreRequest } from '../../../server/offline/restore-logs.js';
+import type { RestoreRequest } from '../../../server/offline/restored-replicas.js';
 import { restoreAll, restoreNamedLog } from '../../../server/offline/restore-logs.js';
 import { createSeededLog } from '../../../server/offline/seeded-log.js';
 import { verifyDirectory } from '../../../server/offline/verify-directory.js';
@@ -19,6 +19,7 @@ import {
   recover,
   regrow,
   replicaOf,
+  reset,
   survey,
   takeBackup,
   targetOn,
@@ -84,7 +85,8 @@ async function quorumLoss({ site, facts, untilDisaster }: Scene): Promise<void> 
   const chosen = await survey(site, [...survivors], '_machines');
   assert.ok(chosen, 'survey finds a complete log');
   await recover(site, chosen, '_machines');
-  for (const app of site.apps) if (app !== chosen) await wipe(site, app);
+  for (const app of site.apps)
+    if (app !== chosen) await (survivors.has(app) ? reset : wipe)(site, app);
   await regrow(site, chosen);
 }
 
@@ -158,7 +160,6 @@ async function restoreCluster(scene: Scene): Promise<void> {
   const request = { source: backupDirectory, ...targetOn(app) };
   await restoreWhole(site, app, request);
   await regrow(site, app);
-  await adopt(site);
 }
 
 async function restoreOneLog(scene: Scene): Promise<void> {
@@ -178,10 +179,10 @@ async function restoreOneLog(scene: Scene): Promise<void> {
 async function restoreOnlyDefaultLog(scene: Scene): Promise<void> {
   const { site } = scene;
   const app = await afterBackup(scene, []);
-  for (const each of site.apps) await wipe(site, each, true);
+  for (const each of site.apps) await reset(site, each);
   const request = { source: backupDirectory, ...targetOn(app) };
   await command(site, app, (environment) =>
-    restoreAll(environment, { ...request, namedLogs: 'none' }, failOnError),
+    restoreAll(environment, { ...request, keepsNamedLogs: true }, failOnError),
   );
   await regrow(site, app);
 }

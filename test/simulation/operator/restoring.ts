@@ -12,7 +12,7 @@ export interface RestoreSource {
   readonly lineage: number;
 }
 
-/** Replaces all nodes with n1, restored from the archive, and adopts its logs. */
+/** Replaces all nodes with n1, restored from the archive. */
 export async function restoreFirstNode(
   site: Site,
   { url, lineage }: RestoreSource,
@@ -35,14 +35,6 @@ export async function restoreFirstNode(
   const { omitted } = first?.omitted.length === 0 ? first : await restore();
   assert.deepEqual(omitted.length === 0 ? [] : failures, []);
   await site.start('n1', { ...flags, peers: { n1: site.cluster.node('n1').peerAddress } });
-  await site.cluster.sleep(2000);
-  const adoptAll = (timeoutMs: number) =>
-    site.command(async ({ logs }) => {
-      for (const { key } of (await logs.list()).unregistered)
-        await logs.adopt(key, { replace: true, timeoutMs });
-    });
-  await adoptAll(1 + dice.below(500)).catch(() => undefined);
-  await adoptAll(60_000);
   await site.serving();
 }
 

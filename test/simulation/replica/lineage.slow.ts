@@ -1,5 +1,5 @@
 import t from 'tap';
-import { recoverNode } from '../../../server/offline/lineage.js';
+import { recoverNode } from '../../support/one-log.js';
 import { HardState } from '../../../server/identity/hard-state.js';
 import { loadIdentity } from '../../../server/identity/identity.js';
 import { verifyDirectory } from '../../../server/offline/verify-directory.js';

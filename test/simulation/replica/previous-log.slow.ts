@@ -5,7 +5,7 @@ import t from 'tap';
 import { quiet } from '../../../common/logger.js';
 import type { Client, Command } from '../../../index.js';
 import { Machine } from '../../../index.js';
-import { recoverNode } from '../../../server/offline/lineage.js';
+import { recoverNode } from '../../support/one-log.js';
 import { verifyDirectory } from '../../../server/offline/verify-directory.js';
 import {
   offlineEnvironment,

@@ -8,12 +8,11 @@ import { internal } from '../../../client/internal.js';
 import type { Entry } from '../../../proto/entries.js';
 import { LogLogError } from '../../../proto/errors.js';
 import { machineLogName } from '../../../proto/machine-log.js';
-import { restoreReplica } from '../../../server/offline/named-logs.js';
-import { restoreArchive } from '../../../server/offline/archive-restore.js';
+import { chooseCut, restoreAll } from '../../../server/offline/restore-logs.js';
 import type { Gateway } from '../../../streams/service/gateway.js';
 import { Rejected } from '../../../streams/state/rejected.js';
 import { enableTiering } from '../../../streams/tiering/enable.js';
-import { adoptMachineLog, startAlone } from '../../../testing/disaster-recovery.js';
+import { offlineEnvironment, startAlone } from '../../../testing/disaster-recovery.js';
 import { MemoryDisk } from '../../../testing/memory-disk.js';
 import { diceOf, seededRandom } from '../../../testing/seeded-random.js';
 import { clusterName, directory } from '../../../testing/simulated-cluster.js';
@@ -126,23 +125,21 @@ class Run {
 
   /** The gateways keep running, with stores that may be ahead of the bucket. */
   async #restore() {
-    const { cluster, bucket, run } = this.#parts;
-    const { clock, random } = cluster;
+    const { cluster, run } = this.#parts;
+    const { clock } = cluster;
     await clock.pass(30_000);
     await this.#round();
     await cluster.close();
     await clock.pass(1000);
     const node = cluster.node('n1');
     node.disk = new MemoryDisk();
-    const names = { id: node.id, clusterName };
-    const environment = { disk: node.disk, clock, random };
-    await run(restoreArchive(environment, cluster.objectStore(archive), directory, names));
-    const { endOffset } = await run(
-      restoreReplica(environment, directory, machineLogName, (replica) =>
-        restoreArchive(environment, bucket, replica, names),
-      ),
+    const environment = offlineEnvironment(cluster, node.disk);
+    const request = { source: archive, data: directory, id: node.id, clusterName };
+    await run(
+      restoreAll(environment, request, { onFailure: ({ error }) => assert.ifError(error) }),
     );
-    await adoptMachineLog(cluster, node);
+    const cut = await run(chooseCut(environment, request, {}));
+    const endOffset = cut?.logs.find(({ name }) => name === machineLogName)?.end ?? assert.fail();
     this.#entries = this.#entries.filter(({ offset }) => offset < endOffset);
     await startAlone(cluster, node);
     await clock.pass(20_000);

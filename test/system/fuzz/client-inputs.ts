@@ -82,6 +82,7 @@ const calls: readonly Call[] = [
   sample(readCursors, {}),
   sample(readBase, { position: 0 }),
   sample(loglogMethods.listLogs, { linearizable: true }),
+  sample(loglogMethods.takeCut, {}),
   sample(loglogMethods.changeLogs, { change: { type: 'create', name: 'fuzz', nodes: ['n1'] } }),
   sample(loglogMethods.relay, {
     service: 'streams',

@@ -1,0 +1,133 @@
+/** Finds the cut at which a restore ends the logs of a backup or an archive, and what the source has beyond it. */
+import { LogLogError } from '../../proto/errors.js';
+import type { Cut, CutEnd } from '../../proto/logs.js';
+import type { ArchivedCut } from '../archive/cut-objects.js';
+import { cutPrefix, decodeCut } from '../archive/cut-objects.js';
+import { ObjectNames } from '../archive/object-names.js';
+import type { Disk } from '../disk/disk.js';
+import { firstWriteAfter, lastHeader } from './archived-batches.js';
+import { chooseLineage } from './archived-lineages.js';
+import { ArchivedLog, BadObject } from './archived-log.js';
+import type { SourceEnvironment } from './archive-source.js';
+import { listObjects, withArchive } from './archive-source.js';
+import { isCorruption } from './backup-check.js';
+import { hasMark } from './backup-cut.js';
+import { currentCut, namedLogsRoot } from './backup-replacement.js';
+import { logLocation, logsInArchive, logsInDirectory } from './named-logs.js';
+
+/** An archive normally has up to an interval of writes after its newest cut. This allows for an election or a slow upload too. */
+const usualIntervals = 2;
+const usualExtraMs = 60_000;
+
+const defaultLogName = '_default';
+
+export interface FoundCut extends Cut {
+  readonly timeMs: number;
+  /** The logs that have later writes. */
+  readonly ahead: readonly string[];
+  /** Whether those are more than the source normally loses, so that only the operator may give them up. */
+  readonly isFarBehind: boolean;
+}
+
+/** What an interrupted run has added does not count, because that run has never reported a result. */
+export async function cutOfBackup(disk: Disk, backup: string): Promise<FoundCut | undefined> {
+  const cut = await currentCut(disk, backup).catch(withoutCutAdvice);
+  if (cut === undefined) return undefined;
+  const named = await logsInDirectory(disk, await namedLogsRoot(disk, backup));
+  const ahead: string[] = [];
+  for (const { name, location } of [{ name: defaultLogName, location: backup }, ...named])
+    if (await hasMark(disk, location, 'ahead-of', backup)) ahead.push(name);
+  const timeMs = Math.max(...cut.logs.map((log) => log.timeMs));
+  return { ...cut, timeMs, ahead, isFarBehind: ahead.length > 0 };
+}
+
+/** The newest cut that every log reaches. If there is none, the newest one, with which the restore names the damaged logs. */
+export async function cutOfArchive(
+  environment: SourceEnvironment,
+  url: string,
+  lineage: number | undefined,
+): Promise<FoundCut | undefined> {
+  const cuts = await readCuts(environment, url, lineage);
+  const inLog = <T>(log: CutEnd, work: (archived: ArchivedLog) => Promise<T>): Promise<T> =>
+    withArchive(environment, log.name ? logLocation(url, log.name) : url, async (source) => {
+      const archived = new ArchivedLog(source, new ObjectNames(log), []);
+      await archived.refresh();
+      return work(archived);
+    });
+  for (const cut of cuts) {
+    const spans = new Map<string, number | undefined>();
+    for (const log of cut.logs) {
+      const span = await inLog(log, (archived) => spanAfter(archived, log.end));
+      if (span === 'incomplete') break;
+      spans.set(log.name ?? defaultLogName, span);
+    }
+    if (spans.size < cut.logs.length) continue;
+    for (const [name, spanMs] of await newerLogs(environment, url, cut)) spans.set(name, spanMs);
+    const usualMs = usualIntervals * cut.intervalMs + usualExtraMs;
+    const ahead = [...spans].flatMap(([name, spanMs]) => (spanMs === undefined ? [] : name));
+    return {
+      ...cut,
+      ahead,
+      isFarBehind: [...spans.values()].some((spanMs = 0) => spanMs > usualMs),
+    };
+  }
+  return cuts[0] && { ...cuts[0], ahead: [], isFarBehind: false };
+}
+
+/** The newest first. A running cluster deletes old cuts meanwhile, so one that cannot be read is skipped while others can. */
+function readCuts(
+  environment: SourceEnvironment,
+  url: string,
+  lineage: number | undefined,
+): Promise<ArchivedCut[]> {
+  return withArchive(environment, url, async (source) => {
+    const log = await chooseLineage(source, lineage);
+    const cuts: ArchivedCut[] = [];
+    let problem: BadObject | undefined;
+    for (const { name } of (await listObjects(source, cutPrefix(log.names))).toReversed()) {
+      try {
+        cuts.push(await log.read(name, undefined, (bytes) => decodeCut(bytes, 'invalid content')));
+      } catch (error) {
+        if (!(error instanceof BadObject)) throw error;
+        problem ??= error;
+      }
+    }
+    return cuts.length === 0 && problem !== undefined ? withoutCutAdvice(problem) : cuts;
+  });
+}
+
+/** For how long a log was written after `end`, by its own timestamps. Undefined if it has no later entry. */
+async function spanAfter(
+  log: ArchivedLog,
+  end: number,
+): Promise<number | undefined | 'incomplete'> {
+  if (!log.hasManifest || log.end < end) return 'incomplete';
+  const first = await firstWriteAfter(log, end);
+  return first && ((await lastHeader(log))?.timeMs ?? first.timeMs) - first.timeMs;
+}
+
+/** The logs of this cluster that the cut lacks, and for how long they were written after it. Deleted logs end before it. */
+async function newerLogs(
+  environment: SourceEnvironment,
+  url: string,
+  cut: ArchivedCut,
+): Promise<Map<string, number>> {
+  const spans = new Map<string, number>();
+  for (const { name, location } of await withArchive(environment, url, logsInArchive)) {
+    if (cut.logs.some((log) => log.name === name)) continue;
+    await withArchive(environment, location, async (source) => {
+      for (const log of await ArchivedLog.list(source)) {
+        const spanMs = ((await lastHeader(log))?.timeMs ?? 0) - cut.timeMs;
+        if (spanMs <= 0 || !log.hasManifest) continue;
+        if ((await log.manifest()).clusterName === cut.clusterName) spans.set(name, spanMs);
+      }
+    });
+  }
+  return spans;
+}
+
+function withoutCutAdvice(error: unknown): never {
+  if (!isCorruption(error)) throw error;
+  const message = `${error.message}; to restore each log as far as it goes, add --until end`;
+  throw new LogLogError('DATA_CORRUPT', message, { cause: error });
+}
