@@ -24,7 +24,7 @@ import { orderMutations } from './order-mutants.js';
 import { raftMutations } from './raft-mutants.js';
 import { relayMutations } from './relay-mutants.js';
 import { repairMutations } from './repair-mutants.js';
-import { restoreMutations } from './restore-mutants.js';
+import { cutMutations, restoreMutations } from './restore-mutants.js';
 import { scheduleMutations } from './schedule-mutants.js';
 import { shortcutMutations } from './shortcut-mutants.js';
 import { serverMutations } from './server-mutants.js';
@@ -228,6 +228,12 @@ export const areas: readonly Area[] = [
     mutations: restoreMutations,
     isCore: false,
     tests: ['simulation/archive/all-logs.slow.js'],
+  },
+  {
+    name: 'cuts',
+    mutations: cutMutations,
+    isCore: false,
+    tests: ['simulation/disasters/cuts.slow.js'],
   },
   {
     name: 'named-logs',

@@ -16,38 +16,73 @@ export const restoreMutations: readonly Mutation[] = [
     'mismatch',
   ]),
   breaks(covered, 'restore-listed-only', 'restores only the logs that the source has', [
-    '[...required, ...later]',
-    'later',
-    'NamedLogsRestore',
+    '[...logsInCatalogue(this.#catalogue), ...(await this.#newerLogs(stored))]',
+    'stored',
+    'RestoredReplicas',
   ]),
   breaks(covered, 'restore-predecessor', 'restores a lineage that lacks later entries', [
     'lineages.slice(lineages.indexOf(lineage) + 1)',
     'lineages',
     'lineageToRestore',
   ]),
-  breaks(covered, 'resume-other-command', 'mixes the logs of two different restores', [
-    'earlier !== undefined && earlier.command !== command',
+  breaks(covered, 'repeat-keeps-replicas', 'does not start over after a failed restore', [
+    'ownsLogs === true',
+    'false',
+    'discard',
+  ]),
+  breaks(covered, 'repeat-discards-replicas', 'deletes replicas that it has not written', [
+    'ownsLogs === true',
+    'true',
+    'discard',
+  ]),
+  breaks(covered, 'partial-unasked', 'lets a node start although a log has failed', [
+    'failed.length > 0 && request.acceptPartial !== true',
     'false',
     'restoreAll',
-  ]),
-  breaks(covered, 'resume-other-time', 'lets the restore point move between attempts', [
-    'earlier?.untilMs ?? given.until?.timeMs',
-    'given.until?.timeMs',
-    'restoreAll',
-  ]),
-  breaks(covered, 'resume-after-start', 'adds old copies to a node that has run since', [
-    '.term === lastTerm + 1',
-    '.term > lastTerm',
-    'checkNeverStarted',
-  ]),
-  breaks(covered, 'resume-unknown-copy', 'takes a copy of unknown origin for restored', [
-    'this.#progress.earlierKeys.includes(key)',
-    'this.#progress.earlierKeys.includes(null)',
-    'NamedLogsRestore',
   ]),
   breaks(covered, 'listing-not-retried', 'fails when a listing is throttled', [
     'retrying(source, () => source.store.list(prefix, source.signal))',
     'source.store.list(prefix, source.signal)',
     'listObjects',
+  ]),
+];
+
+const oneMoment = 'a restore is one moment';
+
+export const cutMutations: readonly Mutation[] = [
+  breaks(oneMoment, 'restore-without-cut', 'restores each log as far as it goes', [
+    "upTo === 'end' || (until ?? from) !== undefined",
+    'true',
+    'chooseCut',
+  ]),
+  breaks(oneMoment, 'cut-unconfirmed', 'accepts an end that has moved', [
+    'current?.term !== term || current.end !== end',
+    'current?.term !== term',
+    'CommitHold',
+  ]),
+  breaks(oneMoment, 'cut-without-hold', 'finds no cut under load', [
+    'Math.min(offset, leader.commitLimit ?? Infinity)',
+    'offset',
+    'commitByQuorum',
+  ]),
+  breaks(oneMoment, 'hold-without-end', 'stops a log when the release of its hold is lost', [
+    'Math.min(durationMs, commitHoldMsMax)',
+    'durationMs',
+    'CommitHold',
+  ]),
+  breaks(oneMoment, 'cut-ignores-offers', 'omits entries that a follower has revealed', [
+    'Math.max(log.commitOffset, ...role.peers.map(({ offeredOffset }) => offeredOffset))',
+    'log.commitOffset',
+    'visibleEnd',
+  ]),
+  breaks(oneMoment, 'replacement-before-cut', 'removes the copy that the previous cut needs', [
+    'previous === undefined',
+    'true',
+    '#replace',
+  ]),
+  breaks(oneMoment, 'old-cut-unasked', 'gives up the writes of failed runs without asking', [
+    'cut.isFarBehind && upTo === undefined',
+    'false',
+    'chooseCut',
   ]),
 ];

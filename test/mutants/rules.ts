@@ -81,6 +81,8 @@ export const rules = {
   'eviction loses nothing': 'only archived segments leave the disks, and they stay readable',
   'the archive stays restorable': 'an object is deleted only when no restore needs it',
   'policy belongs to the cluster': 'the options of one node delete nothing',
+  'a restore is one moment':
+    'no write is restored without one that was acknowledged or read before it',
   'checks cover every log': 'verify and restore follow the catalogue, and can be repeated',
   'a replica is removed only when it is not needed':
     'its log has confirmed the move, or was deleted',

@@ -18,8 +18,8 @@ export const serverMutations: readonly Mutation[] = [
     'recover-without-members',
     'gives up the other nodes and does not say so in the log',
     [
-      "await log.append([nextBatch(tip, clock, newTerm, 'membership', body)]);",
-      "nextBatch(tip, clock, newTerm, 'membership', body);",
+      "await log.appendOwn(term, ['membership', membershipBody({ ...alone, version })]);",
+      'membershipBody({ ...alone, version });',
       'beginLineage',
     ],
   ),

@@ -4,7 +4,7 @@
  */
 import { sleep, withinLimits } from '../../../common/call-scope.js';
 import type { Clock } from '../../../common/clock.js';
-import { asLogLogError } from '../../../proto/errors.js';
+import { asLogLogError, LogLogError } from '../../../proto/errors.js';
 import { putCut } from '../../archive/cut-objects.js';
 import type { KeyedEnd } from '../../peers/peer-messages.js';
 import { isQuorum } from '../../raft/quorum.js';
@@ -52,7 +52,7 @@ export class ArchiveCuts {
     const url = defaultLog.control.driver.leadingTerm === null ? undefined : this.#url;
     const leaders = url === undefined ? undefined : this.#describeLeaders(url);
     if (leaders !== this.#leaders) {
-      this.#running?.abort();
+      this.#abandon();
       this.#leaders = leaders;
       this.#saved = [];
       this.#dueMs = 0;
@@ -80,7 +80,7 @@ export class ArchiveCuts {
     const { clock, defaultLog } = this.#parts;
     const { driver, capacity } = defaultLog.control;
     this.#isStopped = true;
-    this.#running?.abort();
+    this.#abandon();
     const url = this.#url;
     const isLinked = (id: string): boolean =>
       id === defaultLog.identity.nodeId || capacity.reports.has(id);
@@ -89,6 +89,10 @@ export class ArchiveCuts {
     return withinLimits(clock, 'saving a cut', { timeoutMs: flushMsMax }, (signal) =>
       this.#save(url, signal),
     ).catch(() => undefined);
+  }
+
+  #abandon(): void {
+    this.#running?.abort(new LogLogError('CANCELLED', 'the cut was abandoned'));
   }
 
   /** Undefined unless cuts are to be archived. */

@@ -18,11 +18,10 @@ export const defaultLogKey = '';
 export async function answerCut(
   replicas: ReadonlyMap<string, Replica>,
   request: CutRequest,
-  signal: AbortSignal,
 ): Promise<KeyedEnd[]> {
   const answers = [...replicas].map(async ([key, replica]) => {
     const given = request.ends.find((each) => each.key === key);
-    const end = await answerOne(replica, request, given, signal).catch(() => undefined);
+    const end = await answerOne(replica, request, given).catch(() => undefined);
     return end === undefined ? [] : [{ ...end, key }];
   });
   return (await Promise.all(answers)).flat();
@@ -32,7 +31,6 @@ async function answerOne(
   { control: { commitHold, archiver } }: Replica,
   { step, holdMs = 0, archive = '' }: CutRequest,
   given: KeyedEnd | undefined,
-  signal: AbortSignal,
 ): Promise<Omit<KeyedEnd, 'key'> | undefined> {
   switch (step) {
     case 'probe':
@@ -40,7 +38,7 @@ async function answerOne(
     case 'hold':
       return commitHold.hold(holdMs);
     case 'confirm':
-      if (given !== undefined) return (await commitHold.confirm(given, signal)) ? given : undefined;
+      if (given !== undefined) return (await commitHold.confirm(given)) ? given : undefined;
       commitHold.release();
       return undefined;
     case 'upload': {

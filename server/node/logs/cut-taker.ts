@@ -10,7 +10,6 @@
  * Under load an end always moves, so leaders hold their commits between the rounds (replica/write/commit-hold.ts). A probe
  * comes first, so that no log is held while another one has no leader.
  */
-import { sleep, untilAborted } from '../../../common/call-scope.js';
 import type { Clock, RandomSource } from '../../../common/clock.js';
 import { LogLogError } from '../../../proto/errors.js';
 import type { Cut, CutEnd } from '../../../proto/logs.js';
@@ -55,7 +54,6 @@ export class CutTaker {
   readonly #parts: CutTakerParts;
   /** Receives the replies to each request in flight. */
   readonly #rounds = new Map<number, (ends: readonly KeyedEnd[]) => void>();
-  readonly #never = new AbortController().signal;
 
   constructor(parts: CutTakerParts) {
     this.#parts = parts;
@@ -69,10 +67,11 @@ export class CutTaker {
   /** Throws UNAVAILABLE. */
   async take(signal: AbortSignal): Promise<TakenCut> {
     for (let attempt = 1; ; attempt += 1) {
-      const result = await untilAborted(this.#attempt(signal), signal);
+      const result = await this.#attempt(signal);
       if (typeof result !== 'string') return result;
-      if (attempt === attemptsMax) throw new LogLogError('UNAVAILABLE', result);
-      await sleep(this.#parts.clock, retryMsMin * 2 ** (attempt - 1), signal);
+      if (attempt === attemptsMax || signal.aborted) throw new LogLogError('UNAVAILABLE', result);
+      const delayMs = retryMsMin * 2 ** (attempt - 1);
+      await new Promise<void>((resolve) => this.#parts.clock.after(delayMs, resolve));
     }
   }
 
@@ -99,14 +98,14 @@ export class CutTaker {
         if (awaited === 0 || keys.every((key) => answers.has(key))) finish();
       });
       for (const peer of peers) links.send(peer, { type: 'cutRequest', term: 0, id, ...request });
-      void answerCut(replicas(), request, this.#never).then((ends) => this.#rounds.get(id)?.(ends));
+      void answerCut(replicas(), request).then((ends) => this.#rounds.get(id)?.(ends));
     });
   }
 
   received(from: NodeId, message: CutMessage): void {
     const { id } = message;
     if (message.type === 'cutReply') return this.#rounds.get(id)?.(message.ends);
-    void answerCut(this.#parts.replicas(), message, this.#never).then((ends) =>
+    void answerCut(this.#parts.replicas(), message).then((ends) =>
       this.#parts.defaultLog.control.links.send(from, { type: 'cutReply', term: 0, id, ends }),
     );
   }

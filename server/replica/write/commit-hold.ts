@@ -58,14 +58,14 @@ export class CommitHold {
   }
 
   /** Ends the hold. Resolves with whether `end` is committed, and no client had seen anything after it when the call began. */
-  async confirm({ term, end }: VisibleEnd, signal: AbortSignal): Promise<boolean> {
+  async confirm({ term, end }: VisibleEnd): Promise<boolean> {
     const { driver, store, readers } = this.#parts;
     const current = this.end;
     this.release();
     if (current?.term !== term || current.end !== end) return false;
     // A deposed leader does not know that its successor has committed more.
     await driver.readIndex();
-    if (store.commitOffset < end) await readers.wait(end - 1, confirmMsMax, signal);
+    if (store.commitOffset < end) await readers.wait(end - 1, confirmMsMax);
     return driver.leadingTerm === term && store.commitOffset >= end;
   }
 

@@ -13,8 +13,7 @@ export const request: RestoreRequest = { source: url, data: directory, id: 'n1',
 
 export class ArchivedLogs {
   readonly site: LogsCluster;
-  /** Of the last restore: the logs that it copied, and why others failed. */
-  copied: string[] = [];
+  /** Why logs have failed in the last restore. */
   failures: string[] = [];
 
   /** Logs a and b each have their name as an entry. */

@@ -38,7 +38,7 @@ t.test('writers that share a directory publish whole objects and remove leftover
     await writeFile(join(path, `.unfinished-${name}`), '');
   for (const name of ['.unfinished-abandoned', 'x']) await utimes(join(path, name), 1, 1);
   await t.rejects(one.put('x/y', []), { code: 'UNAVAILABLE', message: /x\/y: E[A-Z]+; check/ });
-  t.same((await readdir(path)).sort(), ['.unfinished-active', 'x']);
+  t.same((await readdir(path)).sort(), ['.gitignore', '.unfinished-active', 'x']);
   t.same(await one.list(''), [{ name: 'x', size: 20 }]);
 });
 

@@ -7,20 +7,37 @@ import {
 } from '../../../server/identity/replica-label.js';
 import { loadIdentity } from '../../../server/identity/identity.js';
 import { recoverNode } from '../../support/one-log.js';
-import { backUp, restore, startAlone } from '../../../testing/disaster-recovery.js';
-import type { MemoryDisk } from '../../../testing/memory-disk.js';
+import { runningSource } from '../../../cli/commands/backup/running-source.js';
+import { runBackup } from '../../../server/offline/backup-run.js';
+import { restoreAll } from '../../../server/offline/restore-logs.js';
+import { resetNode } from '../../../server/offline/set-aside.js';
+import { offlineEnvironment, startAlone } from '../../../testing/disaster-recovery.js';
+import { MemoryDisk } from '../../../testing/memory-disk.js';
 import { clusterName, directory } from '../../../testing/simulated-cluster.js';
 import { collect, textsOf } from '../../client/helpers.js';
 import { LogsCluster } from './logs-cluster.js';
 
+async function backUp(site: LogsCluster): Promise<MemoryDisk> {
+  const disk = new MemoryDisk();
+  const place = { host: 'test', type: 'cluster', location: 'cluster' } as const;
+  const source = await site.run(runningSource(site.cluster.client(), place));
+  const environment = offlineEnvironment(site.cluster, disk);
+  await site.run(runBackup(environment, source, '/backup', 'default', { async onCopied() {} }));
+  return disk;
+}
+
 /** Restores the default log on n1. The other nodes rejoin it, and keep only `logs/`. */
 async function restoreDefaultLog(site: LogsCluster, backup: MemoryDisk) {
   const { cluster } = site;
-  await restore(cluster, cluster.node('n1'), backup);
+  await cluster.close();
+  cluster.node('n1').disk = backup;
+  const request = { source: '/backup', data: directory, id: 'n1', clusterName };
+  await site.run(
+    restoreAll(offlineEnvironment(cluster, backup), { ...request, keepsNamedLogs: true }),
+  );
   await startAlone(cluster, cluster.node('n1'));
   for (const node of cluster.nodes.slice(1)) {
-    for (const { path } of node.disk.files())
-      if (!path.includes('/logs/')) await node.disk.remove(path);
+    await site.run(resetNode(node.disk, directory));
     node.joins = true;
     await site.start(node.id);
     await site.add(node);
@@ -44,7 +61,7 @@ t.test('a log that has lost every replica does not restart empty', async (t) => 
 t.test('a restored catalogue deletes no replica that it does not know', async (t) => {
   const site = await LogsCluster.start(3);
   await site.create('moved', ['n2']);
-  const backup = await backUp(site.cluster, await site.cluster.leader());
+  const backup = await backUp(site);
   await site.move('moved', ['n3']);
   const retention = { retainBytes: 2 ** 30 };
   const { key } = await site.run(site.admin.logs.create('later', { nodes: ['n3'], retention }));
@@ -66,7 +83,7 @@ t.test(
     const { logs } = site.admin;
     await site.run(logs.create('kept', { nodes: ['n2'], retention: { retainBytes: 65_536 } }));
     await site.create('deleted', ['n3']);
-    const backup = await backUp(site.cluster, await site.cluster.leader());
+    const backup = await backUp(site);
     const retention = { retainBytes: 2 ** 30 };
     await site.run(logs.retain('kept', retention));
     await site.run(logs.delete('deleted'));
@@ -83,7 +100,7 @@ t.test('a catalogue from the middle of a creation does not create the log again'
   await site.run(site.admin.changeMembers({ type: 'finalize' }));
   await site.change({ type: 'create', name: 'a', nodes: ['n4'] });
   site.crash('n4');
-  const backup = await backUp(site.cluster, await site.cluster.leader());
+  const backup = await backUp(site);
   await site.start('n4');
   await site.create('a');
   await site.append('a', 'entry');
@@ -96,7 +113,7 @@ t.test('a catalogue from the middle of a creation does not create the log again'
   await t.rejects(site.create('a'), { code: 'DEADLINE' }, 'while the replica is missing');
   site.crash('n3');
   n3.disk.restore(complete);
-  await restoreDefaultLog(site, await backUp(site.cluster, await site.cluster.leader()));
+  await restoreDefaultLog(site, await backUp(site));
   t.strictSame(await site.read('a'), ['entry']);
 });
 

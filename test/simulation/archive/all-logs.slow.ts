@@ -1,8 +1,10 @@
 /** `verify` and `restore` take their logs from the catalogue, and can be repeated. */
 import t from 'tap';
 import { storeFailure, storeRefusal } from '../../../server/archive/object-store.js';
+import { loadIdentity } from '../../../server/identity/identity.js';
 import { decodeManifest, encodeManifest } from '../../../server/log/backup-manifest.js';
 import { storedReplicas } from '../../../server/offline/named-logs.js';
+import { resetNode } from '../../../server/offline/set-aside.js';
 import { backUp } from '../../../testing/disaster-recovery.js';
 import { MemoryDisk } from '../../../testing/memory-disk.js';
 import { directory } from '../../../testing/simulated-cluster.js';
@@ -21,6 +23,7 @@ t.test('a log that only the catalogue lists is reported missing', async (t) => {
 
   logs.removeObjects('a');
   t.match(await logs.verify(), { ...intact, a: missing });
+  await backup.removeTree('/backup/logs');
   t.match(await logs.verify('/backup', backup), { default: 'ok', a: missing, b: /missing/ });
   await backup.removeTree('/backup/log');
   for (const { path } of backup.files()) if (path.includes('checkpoint')) await backup.remove(path);
@@ -98,69 +101,54 @@ t.test('a log that the catalogue lacks is restored only if this cluster wrote it
     objects.set(name, encodeManifest({ ...decodeManifest(bytes, name), clusterName: 'other' }));
   }
   const disk = new MemoryDisk();
-  t.same(await logs.restore(disk), []);
-  t.same(logs.copied, ['a', 'b', shard]);
+  const namesOn = async (on: MemoryDisk) =>
+    (await storedReplicas(on, directory)).map(({ name }) => name);
+  const atCut = new MemoryDisk();
+  t.same(await logs.restore(atCut), []);
+  t.same(await namesOn(atCut), ['a', 'b']);
+  t.same(await logs.restore(disk, { upTo: 'end' }), []);
+  t.same(await namesOn(disk), ['a', 'b', shard]);
   await logs.startFrom(disk);
   t.equal((await site.info(shard)).owner, 'streams');
 });
 
-t.test('a failed restore resumes at the same point in time', async (t) => {
+t.test('a failed restore starts over, so that all logs come from one moment', async (t) => {
   const logs = await ArchivedLogs.start();
   const { site } = logs;
-  const tenMinutesAgo = () => ({
-    untilText: '10m',
-    until: { timeMs: site.cluster.clock.wallMs() - 600_000 },
-  });
-  await site.pass(60_000);
-  await site.append('b', 'mistake');
-  await site.pass(3000);
-  site.crash('n1');
-  await site.pass(540_000 - 3000);
   const disk = new MemoryDisk();
-  logs.storeOf('b').faults = { outage: 1 };
-  t.same(await logs.restore(disk, tenMinutesAgo()), ['b']);
-  logs.storeOf('b').faults = {};
-  await site.pass(120_000);
-  await t.rejects(logs.restore(disk), {
-    code: 'DIRECTORY_NOT_EMPTY',
-    message: /unfinished 'loglog restore s3:\/\/bucket\/shop --until 10m'/,
-  });
-  t.same(await logs.restore(disk, tenMinutesAgo()), []);
-  t.same(logs.copied, ['b']);
-  await t.rejects(logs.restore(disk, tenMinutesAgo()), /use an empty directory/, 'it is complete');
+  const putBack = logs.removeObjects('b');
+  t.same(await logs.restore(disk), ['b']);
+  await t.rejects(loadIdentity(disk, directory), /did not finish/, 'no node starts on it');
+  putBack();
+  await site.append('a', 'first');
+  await site.append('b', 'second');
+  await site.pass(3000);
+  t.same(await logs.restore(disk), []);
+  await t.rejects(logs.restore(disk), /use an empty directory/, 'it is complete');
   await logs.startFrom(disk);
-  t.same([await site.read('a'), await site.read('b')], [['a'], ['b']]);
+  t.same(await site.read('a'), ['a', 'first']);
+  t.same(await site.read('b'), ['b', 'second']);
+  t.same((await site.list()).unregistered, []);
 });
 
-t.test(
-  'a restore neither resumes after the node has run, nor trusts an earlier copy',
-  async (t) => {
-    const logs = await ArchivedLogs.start();
-    const { site } = logs;
-    site.crash('n1');
-    const putBack = logs.removeObjects('b');
-    const disk = new MemoryDisk();
-    t.same(await logs.restore(disk), ['b']);
-    putBack();
-
-    const emptied = new MemoryDisk();
-    emptied.restore(disk.snapshot());
-    await emptied.removeTree(`${directory}/log`);
-    for (const { path } of emptied.files())
-      if (!path.includes('/logs/')) await emptied.remove(path);
-    for (let attempt = 0; attempt < 2; attempt++) {
-      t.same(await logs.restore(emptied), ['a']);
-      t.match(logs.failures[0], /has a copy from an earlier restore/);
-    }
-    const [copy] = await storedReplicas(emptied, directory);
-    await emptied.removeTree(copy?.location ?? '');
-    t.same(await logs.restore(emptied), []);
-
-    await logs.startFrom(disk);
-    site.crash('n1');
-    await t.rejects(logs.restore(site.cluster.node('n1').disk), /a node has run .* --log NAME/);
-  },
-);
+t.test('a restore discards only the replicas that it has written', async (t) => {
+  const logs = await ArchivedLogs.start();
+  const { site } = logs;
+  await site.create('later');
+  await site.append('later', 'only here');
+  site.crash('n1');
+  const { disk } = site.cluster.node('n1');
+  await site.run(resetNode(disk, directory));
+  const whole = { code: 'DIRECTORY_NOT_EMPTY', message: /contains logs\/; .* --log _default/ };
+  await t.rejects(logs.restore(disk), whole);
+  const tooEarly = { keepsNamedLogs: true, until: { timeMs: 1 } };
+  await t.rejects(logs.restore(disk, tooEarly), { code: 'OFFSET_TRIMMED' });
+  await t.rejects(logs.restore(disk), whole, 'also after a failed restore of the default log');
+  t.same(await logs.restore(disk, { keepsNamedLogs: true }), []);
+  await site.start('n1');
+  t.same([await site.read('a'), await site.read('later')], [['a'], ['only here']]);
+  t.same((await site.list()).unregistered, []);
+});
 
 t.test('every request is retried after an outage, and none after a refusal', async (t) => {
   const logs = await ArchivedLogs.start();

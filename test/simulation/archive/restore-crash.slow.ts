@@ -37,7 +37,7 @@ t.test('after a power cut, the restore is complete or can be repeated', async (t
   t.ok(crashes > 50, `${crashes} crash points`);
 });
 
-t.test('after a power cut, a restore of all logs is complete or resumes', async (t) => {
+t.test('after a power cut, a restore of all logs is complete or can be repeated', async (t) => {
   const logs = await ArchivedLogs.start();
   const { cluster } = logs.site;
   logs.site.crash('n1');
@@ -51,8 +51,7 @@ t.test('after a power cut, a restore of all logs is complete or resumes', async 
     isCut = cut.operations > crashes;
     const disk = cut.crash(crashes);
     const identity = await loadIdentity(disk, data).catch(() => undefined);
-    if (identity === undefined || (await disk.list(data)).includes('restore.unfinished'))
-      assert.deepEqual(await logs.restore(disk), []);
+    if (identity === undefined) assert.deepEqual(await logs.restore(disk), []);
     assert.equal((await storedReplicas(disk, data)).length, 2);
     assert.deepEqual(await logs.verify(data, disk), { default: 'ok', a: 'ok', b: 'ok' });
   }
