@@ -165,6 +165,8 @@ function streamDetails(command: StreamCommand, bytes: Buffer): object {
       };
     case 'purge':
       return { keys: command.keys.length };
+    case 'blank':
+      return { chunks: command.chunks.length };
     case 'batch':
     case 'touch':
     case 'delete':

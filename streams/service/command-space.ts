@@ -12,6 +12,7 @@ export function freesSpace(command: AnyCommand, bytes: Buffer, store: KeyValues)
     case 'touch':
     case 'tier':
     case 'purge':
+    case 'blank':
       return true;
     // Without it, a write whose reply was lost would fail with an unknown outcome.
     case 'revoke':

@@ -5,7 +5,7 @@ import type { Erasable } from '../../host/erasure.js';
 import type { KeyValues } from '../../machine/store/key-values.js';
 import { rawOf } from '../../machine/store/key-values.js';
 import { LogLogError } from '../../proto/errors.js';
-import { hasRemovedEntry } from '../state/feed-compaction.js';
+import { hasRemovedData } from '../state/feed-compaction.js';
 import { pagePrefix } from '../state/feed-index.js';
 import { feedsIn } from '../state/feeds.js';
 import type { Group } from '../state/groups.js';
@@ -55,7 +55,7 @@ class StreamPurge {
     while (nextRemovalMs(store) <= startMs) await this.#submit(sweepCommand);
     await this.#purge(duePrefix, (key) => isOrphanedDue(store, key));
     for (const feed of feedsIn(store))
-      await this.#purge(pagePrefix(feed), (key) => hasRemovedEntry(store, feed, key));
+      await this.#purge(pagePrefix(feed), (key) => hasRemovedData(store, feed, key));
     return holds;
   }
 

@@ -31,7 +31,7 @@ import {
   noteRemoved,
   tieringKey,
 } from './packing.js';
-import { applyPurge } from './purge.js';
+import { applyErasure } from './purge.js';
 import type { Reply } from './rejected.js';
 import { isAccepted, Rejected } from './rejected.js';
 import { applyRoute, routesIn } from './routes.js';
@@ -150,7 +150,8 @@ function applyDecoded(
     case 'restored':
       return unobserved(() => applyRestored(store, command));
     case 'purge':
-      return unobserved(() => applyPurge(store, command));
+    case 'blank':
+      return unobserved(() => applyErasure({ store, offset, version }, command));
     case 'feed':
       return withSweep((step) => ({
         reply: replyOf(() => applyFeed(step, command, routesIn(store))),

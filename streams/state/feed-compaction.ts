@@ -9,6 +9,7 @@
 import type { KeyValues } from '../../machine/store/key-values.js';
 import { rawOf } from '../../machine/store/key-values.js';
 import { ownedCopy } from '../../proto/owned-bytes.js';
+import type { StoredEntry } from './feed-entries.js';
 import { bytesOf, entriesIn } from './feed-entries.js';
 import {
   indexPageBytes,
@@ -104,10 +105,31 @@ export function compactFeeds(
   }
 }
 
-/** Whether the page has the entry of an append that no longer exists. */
-export function hasRemovedEntry(store: KeyValues, feed: Feed, key: string): boolean {
+/** Whether the page has the entry of an append that no longer exists, or a copy of the trimmed part of one. */
+export function hasRemovedData(store: KeyValues, feed: Feed, key: string): boolean {
   const members = new Members(store, feed);
-  return !entriesIn(pageAt(store, key)).every((entry) => members.has(entry));
+  return entriesIn(pageAt(store, key)).some(
+    (entry) => !members.has(entry) || droppedPartOf(entry, members).some((byte) => byte !== 0),
+  );
+}
+
+/** Machine version 7: overwrites the copies of dropped data with zeros. Readers take a divided append from its stream. Any other key is ignored. */
+export function blankPage(store: KeyValues, key: string): void {
+  const feed = feedsIn(store).find((each) => key.startsWith(pagePrefix(each)));
+  if (feed === undefined || !store.has(key)) return;
+  const stored = pageAt(store, key);
+  const page = Buffer.allocUnsafeSlow(stored.length);
+  stored.copy(page);
+  const members = new Members(store, feed);
+  for (const entry of entriesIn(page)) droppedPartOf(entry, members).fill(0);
+  rawOf(store).adopt(key, page);
+}
+
+/** A view of the entry's copy of data before the start of its stream. */
+function droppedPartOf(entry: StoredEntry, members: Members): Buffer {
+  const { page, dataAt, nextAt, end, length } = entry;
+  const droppedBytes = Math.max(0, members.startOf(entry) - (end - length));
+  return page.subarray(dataAt, Math.min(nextAt, dataAt + droppedBytes));
 }
 
 /** Examines one page outside a pass. Any other key is ignored. */

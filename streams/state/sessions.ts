@@ -24,7 +24,7 @@ export const sessionCheckMs = 5 * 60_000;
 export const revokedCheckMs = 24 * 60 * 60_000;
 
 /** It also ends the key under `due/`, where a stream has its id. */
-const sessionPrefix = 'session:';
+export const sessionPrefix = 'session:';
 
 /** The result of the write at an index of its call. */
 export type RecordedResult = readonly [slot: number, reply: Written, work?: WorkResult];
@@ -108,6 +108,27 @@ export function checkSession(store: KeyValues, key: string, timeMs: number): boo
     scheduleCheck(store, key, timeMs + (session.isRevoked ? revokedCheckMs : sessionCheckMs));
   } else store.delete(key);
   return true;
+}
+
+/** The ids of the streams whose content type or `Stream-Seq` the session under this key has. */
+export function streamsInResults(store: KeyValues, key: string): number[] {
+  const results = store.get<Session>(key)?.results ?? [];
+  return results.flatMap(([, { stream }]) =>
+    stream?.contentType || stream?.sequence ? stream.id : [],
+  );
+}
+
+/** Machine version 7: removes those texts of the given streams. The results stay, so a retry still has no effect. Any other key is ignored. */
+export function blankResults(store: KeyValues, key: string, ids: readonly number[]): void {
+  const session = key.startsWith(sessionPrefix) ? store.get<Session>(key) : undefined;
+  if (session === undefined) return;
+  const results = session.results.map((result) => {
+    const [slot, reply, work] = result;
+    if (reply.stream === undefined || !ids.includes(reply.stream.id)) return result;
+    const blank = { ...reply, stream: { ...reply.stream, contentType: '', sequence: undefined } };
+    return work === undefined ? [slot, blank] : [slot, blank, work];
+  });
+  store.set(key, { ...session, results });
 }
 
 function scheduleCheck(store: KeyValues, key: string, dueMs: number): void {

@@ -41,6 +41,18 @@ export interface FeedCommand {
 export interface PurgeCommand {
   readonly op: 'purge';
   readonly keys: readonly string[];
+  /** Machine version 7: the ids of the removed streams that the sessions among the keys have results of. */
+  readonly removed?: readonly number[];
+}
+
+/** Machine version 7: overwrites or removes the unreadable data in some chunks of a stream (blanking.ts). */
+export interface BlankCommand {
+  readonly op: 'blank';
+  readonly path: string;
+  /** The paths of the stream's forks, and of theirs. */
+  readonly forks: readonly string[];
+  /** The positions at which the chunks start. */
+  readonly chunks: readonly number[];
 }
 
 export interface CreateCommand extends CreateRequest {
@@ -194,8 +206,11 @@ export const sessionsVersion = 5;
 /** The machine version that adds feeds, the creation of a stream by its first append, and shifted ids. */
 export const feedsVersion = 6;
 
+/** The machine version that erases dropped data from chunks and feeds, and removed streams from sessions. */
+export const blankingVersion = 7;
+
 /** The version at which new commands are written. */
-export const currentVersion: number = feedsVersion;
+export const currentVersion: number = blankingVersion;
 
 export type AnyCommand = Ticketed &
   (
@@ -209,6 +224,7 @@ export type AnyCommand = Ticketed &
     | RestoredCommand
     | FeedCommand
     | PurgeCommand
+    | BlankCommand
   );
 
 /** The format of a command. A replica applies none whose format it does not know. */

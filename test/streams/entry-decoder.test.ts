@@ -46,6 +46,7 @@ t.test('what streams and machines write is described', async (t) => {
       '[streams: upgrade version=4]',
       '[streams: upgrade version=5]',
       '[streams: upgrade version=6]',
+      '[streams: upgrade version=7]',
       'LLm1 is plain text',
       '[streams: create orders contentType=application/json ttlSeconds=60]',
       '[streams: append orders producer=shop epoch=0 sequence=0] [{"item":"tea"},2]',

@@ -4,6 +4,7 @@ import { internal } from '../../client/internal.js';
 import type { ConsumeOptions, Delivery, Streams } from '../../index.js';
 import { Machine } from '../../index.js';
 import { applyCommand } from '../../streams/state/apply.js';
+import { currentVersion } from '../../streams/state/stream-command.js';
 import { all, codeOf, json, messagesOf, simulated, text } from './simulated-streams.js';
 import { machineLog } from '../support/machine-log.js';
 
@@ -273,7 +274,7 @@ t.test(
       await Promise.all(paths.map((path) => streams.append(path, 'x'.repeat(3000))));
     await streams.consume('queue', { prefix: 'a/', trim: true, concurrency: 50 }, () => {});
     await pause(100);
-    const options = { name: 'streams', version: 6, apply: applyCommand };
+    const options = { name: 'streams', version: currentVersion, apply: applyCommand };
     await using replica = await Machine[internal](admin, options, { builtIn: {} });
     t.same([...replica.store.entries({ prefix: 'data/' })], []);
   }),
