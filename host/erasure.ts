@@ -1,7 +1,7 @@
 /** The steps of an erasure (proto/erasure.ts) on one replica of a built-in machine. */
 import { internal } from '../client/internal.js';
 import type { Machine } from '../machine/machine.js';
-import type { MachineReply, MachineRequest, MachineStep } from '../proto/erasure.js';
+import type { Dependents, MachineReply, MachineRequest, MachineStep } from '../proto/erasure.js';
 import { LogLogError } from '../proto/errors.js';
 import type { RelayHandler } from '../proto/relay.js';
 
@@ -10,28 +10,33 @@ const barrierTimeoutMs = 10_000;
 
 export interface Erasable {
   readonly machine: Pick<Machine, 'barrier' | typeof internal>;
-  /** Removes the remnants of deleted data from the state. Returns what it cannot remove, with the remedy. */
-  purge(signal: AbortSignal): Promise<string[]>;
+  /** Removes the remnants of deleted data from the state. Returns what it cannot remove. */
+  purge(signal: AbortSignal): Promise<Dependents>;
   /** Resolves when the replica no longer appends data that it had read before the call. Snapshots need no such wait. */
   settle?(): Promise<void>;
+  /** Resolves when the state no longer refers to the log before the offset. */
+  repack?(before: number, signal: AbortSignal): Promise<void>;
 }
 
 export async function performStep(
   replica: Erasable,
-  step: MachineStep,
+  work: MachineStep,
   signal: AbortSignal,
 ): Promise<MachineReply> {
   const machine = replica.machine[internal];
   await replica.machine.barrier({ timeoutMs: barrierTimeoutMs, signal });
-  switch (step) {
+  switch (work.step) {
     case 'purge':
-      return { holds: await replica.purge(signal) };
+      return replica.purge(signal);
     case 'settle':
       await replica.settle?.();
       await machine.outlastSnapshot(signal);
       return {};
     case 'snapshot':
       await machine.report();
+      return {};
+    case 'repack':
+      await replica.repack?.(work.before, signal);
       return {};
     case 'rewrite':
       return { directory: await machine.rewriteStore(signal) };
@@ -45,9 +50,9 @@ export function erasureHandler(
   find: (log: string, signal: AbortSignal) => Promise<Erasable | undefined>,
 ): RelayHandler {
   return async ({ payload }, signal) => {
-    const { log, step } = JSON.parse(payload.toString()) as MachineRequest;
-    const replica = await find(log, signal);
-    const reply = replica === undefined ? null : await performStep(replica, step, signal);
+    const request = JSON.parse(payload.toString()) as MachineRequest;
+    const replica = await find(request.log, signal);
+    const reply = replica === undefined ? null : await performStep(replica, request, signal);
     return Buffer.from(JSON.stringify(reply));
   };
 }

@@ -29,13 +29,38 @@ export interface SurveyRequest {
   readonly offsets: readonly (readonly [log: string, offset: number])[];
 }
 
-/** The part of an archived log that has deleted data. */
-export interface ArchivedPart {
+/** Asks for the objects of an archive that the node's survey has named. The reply is an `ArchiveListing`. */
+export interface ListingRequest {
+  readonly archive: string;
+}
+
+/** The objects of one lineage of one log. */
+export interface ArchivedPrefix {
+  /** Ends with a slash. */
   readonly url: string;
+  /** The lowest offset of its segments and tails. */
+  readonly firstOffset: number;
+}
+
+export interface ArchiveListing {
+  /** Without those of other clusters. */
+  readonly prefixes: readonly ArchivedPrefix[];
+  /** Whether the store keeps deleted objects as noncurrent versions. Absent if it does not tell. */
+  readonly isVersioned?: boolean | undefined;
+  /** Why the archive could not be listed. */
+  readonly problem?: string;
+}
+
+/** The beginning of a log that has deleted data, and that only a trim removes. */
+export interface UntrimmedPart {
   /** Where the part ends. */
   readonly before: number;
-  /** Whether tiered streams may refer to it, which prevents a trim. */
-  readonly tiered: boolean;
+  /** Set if the part is archived. */
+  readonly archive?: string | undefined;
+  /** Whether the log records that the part has entries of an application. If not, its evicted part may still have some. */
+  readonly isMixed: boolean;
+  /** Whether tiered streams may refer to the part. */
+  readonly isTiered: boolean;
 }
 
 /** One replica of a log that has records of machines, or once had. */
@@ -51,7 +76,11 @@ export interface LogSurvey {
   readonly holds: readonly Obstacle[];
   /** Set while this replica has files that a trim is to delete. */
   readonly remainder?: Obstacle | undefined;
-  readonly archive?: ArchivedPart | undefined;
+  readonly untrimmed?: UntrimmedPart | undefined;
+  /** The log has no deleted data from this offset on. */
+  readonly erasedFrom?: number;
+  /** The prefix in the archive that has the log's objects. */
+  readonly prefix?: string | undefined;
 }
 
 /** What a node finds in its data directory. */
@@ -61,25 +90,35 @@ export interface Survey {
   /** The directories of stores that have files, whether or not they are open. */
   readonly stores: readonly string[];
   readonly obstacles: readonly Obstacle[];
+  /** The cluster's archive, and the locations that it has left while this node ran. */
+  readonly archives: readonly string[];
+  /** The prefixes in archives that the node's replicas read or write. */
+  readonly prefixes: readonly string[];
 }
 
 /**
  * - `purge` removes the remnants of deleted data from the replicated state. One replica does it for all.
  * - `settle` waits for snapshots and packs that were begun from an earlier state.
  * - `snapshot` asks the leader now whether a snapshot is wanted, which a replica otherwise does within seconds.
+ * - `repack` copies the tiered data before an offset to the end of the log. One replica does it for all.
  * - `rewrite` replaces the files of the replica's store.
  */
-export type MachineStep = 'purge' | 'settle' | 'snapshot' | 'rewrite';
+export type MachineStep =
+  | { readonly step: 'purge' | 'settle' | 'snapshot' | 'rewrite' }
+  | { readonly step: 'repack'; readonly before: number };
 
-export interface MachineRequest {
-  readonly log: string;
-  readonly step: MachineStep;
+export type MachineRequest = MachineStep & { readonly log: string };
+
+/** What a purge cannot remove. Each text has its remedy. */
+export interface Dependents {
+  /** What keeps a deleted stream in the state. */
+  readonly holds?: readonly string[];
+  /** The forks and dead letters that can still be read, and have data that a stream has dropped. */
+  readonly liveCopies?: readonly string[];
 }
 
 /** A node without a replica of the machine in that log replies with null. */
-export interface MachineReply {
-  /** After `purge`: the live data that depends on deleted data, with the remedy. */
-  readonly holds?: readonly string[];
+export interface MachineReply extends Dependents {
   /** After `rewrite`, unless the store is in memory. */
   readonly directory?: string | undefined;
 }

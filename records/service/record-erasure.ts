@@ -38,7 +38,7 @@ interface FoundEvent {
 export function erasableRecords(replica: RecordReplica, environment: Environment): Erasable {
   return {
     machine: replica.machine,
-    purge: (signal) => new RecordPurge(replica, environment, signal).run().then(() => []),
+    purge: (signal) => new RecordPurge(replica, environment, signal).run().then(() => ({})),
   };
 }
 

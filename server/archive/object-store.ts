@@ -35,6 +35,8 @@ export interface ObjectStore {
   copy(from: string, to: string, signal?: AbortSignal): Promise<void>;
   /** Succeeds if the object does not exist. */
   delete(name: string, signal?: AbortSignal): Promise<void>;
+  /** Set if deleted objects can remain as noncurrent versions. Resolves with whether the bucket has ever had versioning. */
+  isVersioned?(signal?: AbortSignal): Promise<boolean>;
   /**
    * Set if the objects of a lineage are in a directory, which disappears with its mount. `put` and `copy` never
    * create that directory, so that nothing is written to an empty mount point.

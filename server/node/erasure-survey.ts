@@ -4,14 +4,13 @@
  */
 import { join, resolve } from 'node:path';
 import { ignoreFileName } from '../../common/ignore-file.js';
-import { quotedCommand } from '../../common/shell-commands.js';
 import type {
-  ArchivedPart,
   ErasureService,
   LogSurvey,
   Obstacle,
   Survey,
   SurveyRequest,
+  UntrimmedPart,
 } from '../../proto/erasure.js';
 import { erasureServices } from '../../proto/erasure.js';
 import { isMachineLog } from '../../proto/machine-log.js';
@@ -25,6 +24,8 @@ import { hasLeavingMachines } from '../log/role.js';
 import { segmentsIn } from '../log/segment.js';
 import type { Replica } from '../replica/replica.js';
 import type { Hold } from '../replica/space/reclaimer.js';
+import type { Store } from '../replica/store.js';
+import { prefixesOf } from './archive-listing.js';
 import type { HostedReplica } from './logs/hosted-replica.js';
 import type { LogHost } from './logs/log-host.js';
 
@@ -48,6 +49,7 @@ export async function survey(
 ): Promise<Survey> {
   const { disk, directory } = host.defaultLog.control.store.files;
   const logs = [await surveyLog(host.defaultLog, undefined, undefined)];
+  const replicas = [host.defaultLog];
   const obstacles = await leftoversIn(disk, directory);
   // Until then, the node does not offer the service of its streams.
   if (host.fault?.kind === 'replaying') obstacles.push({ reason: host.fault.reason });
@@ -61,11 +63,19 @@ export async function survey(
       const offset = offsets.find(([log]) => log === name)?.[1];
       const log = await surveyLog(serving.replica, name, offset);
       logs.push(log);
+      replicas.push(serving.replica);
       if (log !== undefined) obstacles.push(...(await leftoversIn(disk, path)));
     }
   }
   const stores = await storesIn(disk, directory);
-  return { services, logs: logs.filter((log) => log !== undefined), stores, obstacles };
+  return {
+    services,
+    logs: logs.filter((log) => log !== undefined),
+    stores,
+    obstacles,
+    archives: await host.archives.list(),
+    prefixes: replicas.flatMap(prefixesOf),
+  };
 }
 
 /** Undefined for a log that never had a built-in machine. `demanded` is absent until the states have been purged. */
@@ -95,41 +105,47 @@ async function surveyLog(
     isLeader,
     hasMoved: role.holds === 'entries',
     services,
-    holds:
-      isLeader && store.log.firstOffset < offset ? holdsOf(replica, name, subject, offset) : [],
+    holds: isLeader ? holdsOf(replica, subject, offset) : [],
     remainder: await remainderOf(replica, subject, offset),
-    archive: archivedPartOf(replica, offset),
+    untrimmed: untrimmedPartOf(replica, offset),
+    erasedFrom: offset,
+    prefix: prefixesOf(replica)[0],
   };
 }
 
-function archivedPartOf({ control }: Replica, offset: number): ArchivedPart | undefined {
+function untrimmedPartOf({ control }: Replica, offset: number): UntrimmedPart | undefined {
   const { store, archiver, history } = control;
-  const url = archiver.status?.url;
-  if (url === undefined || history.firstOffset >= offset) return undefined;
+  if (Math.max(history.firstOffset, store.committed.firstOffset) >= offset) return undefined;
+  const archive = archiver.status?.url;
+  const isMixed = hasEntriesBefore(store, offset);
+  if (archive === undefined && !isMixed) return undefined;
   const before = store.log.segments.find((start) => start >= offset) ?? offset;
-  const tiered = [...store.tip.cursors].some(
-    ([name, at]) => referenceCursors.test(name) && at < before,
-  );
-  return { url, before, tiered };
+  const isTiered = [...store.tip.cursors.keys()].some((name) => referenceCursors.test(name));
+  return {
+    before: store.tip.role?.holds === 'entries' ? offset : before,
+    archive,
+    isMixed,
+    isTiered,
+  };
 }
 
-function holdsOf(
-  replica: Replica,
-  name: string | undefined,
-  subject: string,
-  offset: number,
-): Obstacle[] {
-  const { store, erasure, reclaimer, historyPolicy, usage } = replica.control;
-  const { role } = store.tip;
-  if (historyPolicy.mode === 'keep' || historyPolicy.mode === 'undecided')
-    return [{ reason: usage.heldBy(undefined) ?? '', waitMs: 0 }];
-  const flags = name === undefined ? [] : ['--log', name];
-  if (role?.holds === 'entries' && (role.obsolete?.to ?? 0) < offset) {
+/** Whether the local log has entries between the records of an earlier release. */
+function hasEntriesBefore({ tip: { role }, log }: Store, offset: number): boolean {
+  return role?.holds === 'entries' && Math.max(log.firstOffset, role.obsolete?.to ?? 0) < offset;
+}
+
+function holdsOf(replica: Replica, subject: string, offset: number): Obstacle[] {
+  const { store, erasure, reclaimer, historyPolicy, usage, archiver, history } = replica.control;
+  if (history.firstOffset >= offset) return [];
+  if (archiver.isEnabled && archiver.onlyReads) {
     const reason =
-      `${subject} has records of an earlier release between your entries, before offset ${offset}; ` +
-      `to delete those entries too, run ${quotedCommand('trim', [String(offset)], flags)}`;
+      'the application is stopped, and only its own node writes to the archive; start the application';
     return [{ reason, waitMs: 0 }];
   }
+  if (historyPolicy.mode === 'keep' || historyPolicy.mode === 'undecided')
+    return [{ reason: usage.heldBy(undefined) ?? '', waitMs: 0 }];
+  // Reclaiming does not remove such a part; see `untrimmedPartOf`.
+  if (store.log.firstOffset >= offset || hasEntriesBefore(store, offset)) return [];
   const start = erasure.snapshotFrom ?? offset;
   return reclaimer.holds
     .filter((hold) => hold.offset < start)

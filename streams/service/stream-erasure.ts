@@ -4,6 +4,7 @@ import { quotedCommand } from '../../common/shell-commands.js';
 import type { Erasable } from '../../host/erasure.js';
 import type { KeyValues } from '../../machine/store/key-values.js';
 import { rawOf } from '../../machine/store/key-values.js';
+import type { Dependents } from '../../proto/erasure.js';
 import { LogLogError } from '../../proto/errors.js';
 import { hasRemovedData } from '../state/feed-compaction.js';
 import { pagePrefix } from '../state/feed-index.js';
@@ -12,25 +13,28 @@ import type { Group } from '../state/groups.js';
 import { groupsIn } from '../state/groups.js';
 import { isOrphanedDue } from '../state/purge.js';
 import { duePrefix } from '../state/removal.js';
+import { sessionPrefix, streamsInResults } from '../state/sessions.js';
 import type { AnyCommand } from '../state/stream-command.js';
 import type { StreamRecord } from '../state/stream-record.js';
 import { streamAt, streamKey } from '../state/stream-record.js';
 import { nextRemovalMs, sweepCommand } from '../state/sweep.js';
 import type { WorkItem } from '../state/work-items.js';
 import { itemPrefix } from '../state/work-items.js';
+import { DroppedData } from './dropped-data.js';
 import type { Gateway } from './gateway.js';
 
 /** The keys that one turn of the event loop examines, and so the most that one command purges. */
 const keysPerTurn = 64;
 
-/** Further holds are reported once these are resolved. */
-const holdsMax = 10;
+/** The most holds, and live copies, that are reported. Further ones appear once these are resolved. */
+const reportedMax = 10;
 
 export function erasableStreams(gateway: Gateway): Erasable {
   return {
     machine: gateway.parts.machine,
     purge: (signal) => new StreamPurge(gateway, signal).run(),
     settle: () => gateway.parts.packer.written(),
+    repack: (before, signal) => gateway.parts.packer.repackBefore(before, signal),
   };
 }
 
@@ -45,18 +49,43 @@ class StreamPurge {
     this.#signal = signal;
   }
 
-  async run(): Promise<string[]> {
+  async run(): Promise<Dependents> {
     const store = this.#store;
     if (this.#gateway.isOutdated) await this.#gateway.upgrade();
     await this.#submit(sweepCommand);
     const startMs = this.#gateway.parts.time.nowMs;
     // Before the sweep, so that the data of a hold which ends meanwhile is swept.
-    const holds = await this.#findHolds();
-    while (nextRemovalMs(store) <= startMs) await this.#submit(sweepCommand);
+    const found = await this.#findDependents();
+    await this.#sweep(startMs);
+    await new DroppedData(this.#gateway, this.#signal, () => this.#paths()).erase();
+    // A stream that was deleted meanwhile has been skipped.
+    await this.#sweep(startMs);
     await this.#purge(duePrefix, (key) => isOrphanedDue(store, key));
     for (const feed of feedsIn(store))
       await this.#purge(pagePrefix(feed), (key) => hasRemovedData(store, feed, key));
-    return holds;
+    await this.#purgeSessions();
+    return found;
+  }
+
+  async #sweep(dueMs: number): Promise<void> {
+    while (nextRemovalMs(this.#store) <= dueMs) await this.#submit(sweepCommand);
+  }
+
+  async #purgeSessions(): Promise<void> {
+    const store = this.#store;
+    const removedIds = new Set<number>();
+    for await (const keys of this.#keysUnder(sessionPrefix))
+      for (const id of keys.flatMap((key) => streamsInResults(store, key))) removedIds.add(id);
+    if (removedIds.size === 0) return;
+    for await (const paths of this.#paths())
+      for (const stream of paths.map((path) => streamAt(store, path)))
+        if (stream?.isGone === false) removedIds.delete(stream.id);
+    for await (const keys of this.#keysUnder(sessionPrefix)) {
+      for (const key of keys) {
+        const removed = streamsInResults(store, key).filter((id) => removedIds.has(id));
+        if (removed.length > 0) await this.#submit({ op: 'purge', keys: [key], removed });
+      }
+    }
   }
 
   async #purge(prefix: string, isRemnant: (key: string) => boolean): Promise<void> {
@@ -66,20 +95,34 @@ class StreamPurge {
     }
   }
 
-  async #findHolds(): Promise<string[]> {
+  async #findDependents(): Promise<Dependents> {
     const store = this.#store;
-    const holds = new Set<string>();
-    const note = (hold: string | undefined): void => {
-      if (hold !== undefined && holds.size < holdsMax) holds.add(hold);
+    const [holds, liveCopies] = [new Set<string>(), new Set<string>()];
+    const note = (found: Set<string>, text: string | undefined): void => {
+      if (text !== undefined && found.size < reportedMax) found.add(text);
     };
-    for await (const keys of this.#keysUnder(streamKey('')))
-      for (const key of keys) note(forkHold(store, key.slice(streamKey('').length)));
-    for (const group of groupsIn(store)) {
-      note(scanHold(store, group));
-      for await (const keys of this.#keysUnder(itemPrefix(group)))
-        for (const key of keys) note(itemHold(store, group, store.get<WorkItem>(key)));
+    for await (const paths of this.#paths()) {
+      for (const path of paths) {
+        note(holds, forkHold(store, path));
+        note(liveCopies, forkCopy(store, path));
+      }
     }
-    return [...holds];
+    for (const group of groupsIn(store)) {
+      note(holds, scanHold(store, group));
+      for await (const keys of this.#keysUnder(itemPrefix(group))) {
+        for (const item of keys.flatMap((key) => store.get<WorkItem>(key) ?? [])) {
+          note(holds, itemHold(store, group, item));
+          note(liveCopies, letterCopy(store, group, item));
+        }
+      }
+    }
+    return { holds: [...holds], liveCopies: [...liveCopies] };
+  }
+
+  async *#paths(): AsyncGenerator<string[], void> {
+    const prefix = streamKey('');
+    for await (const keys of this.#keysUnder(prefix))
+      yield keys.map((key) => key.slice(prefix.length));
   }
 
   /** The state changes between two slices. */
@@ -116,12 +159,30 @@ function forkHold(store: KeyValues, path: string): string | undefined {
   return undefined;
 }
 
-function itemHold(
-  store: KeyValues,
-  { name }: Group,
-  item: WorkItem | undefined,
-): string | undefined {
-  if (item === undefined) return undefined;
+/** A fork is not affected by a later trim of its source. */
+function forkCopy(store: KeyValues, path: string): string | undefined {
+  const fork = streamAt(store, path);
+  if (fork?.isGone !== false) return undefined;
+  let end = fork.tail;
+  for (let link = fork.source; link !== undefined;) {
+    const source = streamAt(store, link.path);
+    end = Math.min(end, link.cut);
+    if (source?.isGone === false && fork.start < Math.min(end, source.start))
+      return `the fork ${path} still reads data that stream ${link.path} has dropped; to erase that too, trim the fork or run ${quotedCommand('streams delete', [path])}`;
+    link = source?.source;
+  }
+  return undefined;
+}
+
+function letterCopy(store: KeyValues, { name }: Group, item: WorkItem): string | undefined {
+  const { path, id, letter, position } = item;
+  const stream = streamAt(store, path);
+  if (letter === undefined || stream?.id !== id || stream.isGone || position >= stream.start)
+    return undefined;
+  return `group ${name} has dead letters with data that stream ${path} has dropped; to erase that too, run ${quotedCommand('groups discard', [name, path])}`;
+}
+
+function itemHold(store: KeyValues, { name }: Group, item: WorkItem): string | undefined {
   const { path, id, letter, queue } = item;
   const stream = streamAt(store, path);
   if (stream?.id === id && !stream.isGone) return undefined;

@@ -24,7 +24,8 @@ import type { ColdReads } from './cold-reads.js';
 import { packsCursor } from './enable.js';
 import { backlogBytesMax, HotData } from './hot-data.js';
 import { hotItems, liveItems, mergedItem } from './pack-items.js';
-import { PackWriter } from './pack-writer.js';
+import type { PackedChunk } from './pack-writer.js';
+import { packBytesMax, PackWriter } from './pack-writer.js';
 import type { Expiry } from './repacking.js';
 import { Repacking } from './repacking.js';
 
@@ -38,6 +39,11 @@ const turnMs = 2000;
 
 /** Reads from the log that merging and repacking issue at a time. */
 const concurrentReads = 16;
+
+/** An erasure copies this many packs, of at most 256 KiB, and then lets the archive catch up to within their size. */
+const packsPerErasureRound = 256;
+const uploadLagBytesMax = packsPerErasureRound * packBytesMax;
+const uploadPollMs = 500;
 
 /** Streams that wait for a merge. Others are merged after their next pack. */
 const mergesMax = 100_000;
@@ -102,6 +108,40 @@ export class Packer {
   /** Resolves when the rounds in progress have ended. Their packs may have data that was deleted meanwhile. */
   async written(): Promise<void> {
     await Promise.all(this.#rounds);
+  }
+
+  /** Resolves when this replica has applied the items. */
+  replace(items: readonly PackedChunk[]): Promise<void> {
+    return this.#write(async (writer) => {
+      for (const packed of items) await writer.add(packed);
+    });
+  }
+
+  /** Copies the live data of all packs before the offset to the end of the log, so that the log can be trimmed there. It takes no turn. */
+  async repackBefore(before: number, signal: AbortSignal): Promise<void> {
+    const { machine } = this.#parts;
+    if (!isTiered(machine.store)) return;
+    for (;;) {
+      const offsets: number[] = [];
+      for (const offset of livePacks(machine.store)) {
+        if (offset >= before || offsets.length === packsPerErasureRound) break;
+        offsets.push(offset);
+      }
+      if (offsets.length === 0) return this.#saveCursor(before);
+      await this.#untilUploaded(signal);
+      await this.#copy(offsets, () => signal.aborted);
+      signal.throwIfAborted();
+    }
+  }
+
+  /** Packs leave the disks only after their upload, and the tiered data may be larger than the disks. */
+  async #untilUploaded(signal: AbortSignal): Promise<void> {
+    for (;;) {
+      const { nodes } = await this.#parts.client.status({ signal });
+      const lags = nodes.map((node) => (node.reachable ? (node.archive?.lagBytes ?? 0) : 0));
+      if (Math.max(...lags) <= uploadLagBytesMax) return;
+      await sleep(this.#clock, uploadPollMs, signal);
+    }
   }
 
   close(): void {
@@ -176,7 +216,7 @@ export class Packer {
   async #maintain(): Promise<void> {
     const { machine } = this.#parts;
     const expiry = await this.#repacking.expiry();
-    await this.#saveCursor(expiry);
+    await this.#saveCursor(expiry.end);
     // An explicit snapshot would vouch for a replica that has diverged.
     if (this.#isSnapshotDue && machine[internal].point() !== undefined) await machine.snapshot();
     this.#isSnapshotDue = false;
@@ -185,8 +225,8 @@ export class Packer {
     await this.#repack(expiry);
   }
 
-  /** Later packs have higher offsets, so the position stays safe however late it is saved. */
-  async #saveCursor(expiry: Expiry): Promise<void> {
+  /** Later packs have higher offsets, so the position stays safe however late it is saved. The log is to be trimmed at `trimOffset`. */
+  async #saveCursor(trimOffset: number): Promise<void> {
     const { machine, client } = this.#parts;
     const cursor = client.cursor(packsCursor);
     const saved = await cursor.position();
@@ -196,17 +236,21 @@ export class Packer {
     const point = machine[internal].point();
     if (point === undefined) return;
     const lag = position - (saved ?? Infinity);
-    const mayLag = oldest === undefined && (saved ?? 0) >= expiry.end;
+    const mayLag = oldest === undefined && (saved ?? 0) >= trimOffset;
     if (lag >= 0 && lag <= (mayLag ? cursorStepBytes : 0)) return;
     await cursor[internal](position, { point }, { timeoutMs: cursorTimeoutMs });
   }
 
   async #repack(expiry: Expiry): Promise<void> {
-    const { machine, cold } = this.#parts;
     const offsets = await this.#repacking.due(expiry);
-    if (offsets.length === 0 || !(await this.#takeTurn())) return;
+    if (offsets.length > 0 && (await this.#takeTurn()))
+      await this.#copy(offsets, () => this.#hasRival);
+  }
+
+  async #copy(offsets: number[], isInterrupted: () => boolean): Promise<void> {
+    const { machine, cold } = this.#parts;
     await this.#write(async (writer) => {
-      while (offsets.length > 0 && !this.#hasRival) {
+      while (offsets.length > 0 && !isInterrupted()) {
         const reads = offsets
           .splice(0, concurrentReads)
           .map(async (offset) => liveItems(machine.store, offset, await cold.pack(offset)));

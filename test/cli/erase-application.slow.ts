@@ -1,14 +1,15 @@
 /** `loglog reclaim --erase` on the directory of an application, and what it reports. Its advice is run as written. */
 import { execFile } from 'node:child_process';
 import { cp, rm, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { join, sep } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import type { Test } from 'tap';
 import t from 'tap';
+import type { Erased } from '../../cli/commands/erase/erasure.js';
 import { quiet } from '../../common/logger.js';
 import type { Client } from '../../index.js';
-import type { OpenOptions } from '../../index.js';
+import type { LogLog, OpenOptions } from '../../index.js';
 import { open, Streams } from '../../index.js';
 import { planWithTls } from '../manual/runbooks/tls-deployment.js';
 import { hashOf } from '../server/access/access-fixture.js';
@@ -100,26 +101,101 @@ t.test('a history that is kept is never erased', async (t) => {
   t.match(filesWith(directory, text).join(), /segment/);
 });
 
-for (const isTiered of [false, true]) {
-  t.test(`the archive is named, ${isTiered ? 'with' : 'without'} tiering`, async (t) => {
-    const { root, directory, loglog, erase } = await application(t, (root) => ({
-      archive: pathToFileURL(join(root, 'archive')).href,
-    }));
-    const text = newMarker();
-    if (isTiered) await Streams.enableTiering(loglog.client);
-    await loglog.streams.create(text, { content: { text } });
-    await loglog.streams.delete(text);
-    const { status, stdout } = await erase();
-    t.equal(status, 0);
-    t.match(stdout, /the archive file:.* still has copies in log _machines/);
-    t.same(filesWith(directory, text), []);
-    t.not(filesWith(join(root, 'archive'), text).length, 0);
-    if (isTiered) return void t.match(stdout, 'tiered streams prevent a trim');
-    t.equal(await follow(stdout), 1);
-    await shell.output(['backup', join(root, 'backup'), '--data', directory]);
-    t.same(filesWith(join(root, 'backup'), text), [], 'after the trim, a new backup has no copy');
+const archiveIn = (root: string, name = 'archive'): string => pathToFileURL(join(root, name)).href;
+
+t.test('with an archive, it fails until a new backup is free of the data', async (t) => {
+  const { root, directory, loglog, erase } = await application(t, (root) => ({
+    archive: archiveIn(root),
+  }));
+  const text = newMarker();
+  await loglog.client.append('an entry');
+  await loglog.streams.create(text, { content: { text } });
+  await loglog.streams.delete(text);
+  const { status, stderr } = await erase();
+  t.equal(status, 6);
+  t.match(
+    stderr,
+    /erased from n1, except that the archive file:.* has the history of log _machines/,
+  );
+  t.same(filesWith(directory, text), []);
+  t.equal(await follow(stderr), 1);
+  await shell.output(['backup', join(root, 'backup'), '--data', directory]);
+  t.same(filesWith(join(root, 'backup'), text), []);
+  t.not(filesWith(join(root, 'backup'), 'an entry').length, 0);
+  await loglog.close();
+  t.match(await erase(), { status: 6, stderr: /is stopped, .* start the application/ });
+});
+
+t.test('every prefix of an archive that still has the data is named', async (t) => {
+  const root = await temporaryDirectory(t);
+  const options = (archive: string) => ({
+    archive,
+    archiveIntervalMs: 1000,
+    handleSignals: false,
+    logger: quiet,
   });
-}
+  const start = (name: string, archive: string) =>
+    open({ ...options(archive), directory: join(root, name) });
+  const untilArchived = ({ client }: LogLog, url: string) =>
+    until(`the upload to ${url}`, async () => {
+      const [node] = (await client.log('_machines').status()).nodes;
+      return (
+        node?.reachable === true &&
+        node.archive?.url.startsWith(url) === true &&
+        node.archive.lagBytes === 0
+      );
+    });
+  const [first, second] = [archiveIn(root, 'archives/first'), archiveIn(root, 'archives/second')];
+  const text = newMarker();
+  const original = await start('original', first);
+  await original.keys.set('name', text);
+  await untilArchived(original, first);
+  await original.close();
+  const data = join(root, 'restored');
+  await shell.output(['restore', first, '--data', data]);
+  const restored = await start('restored', first);
+  await restored.keys.delete('name');
+  await untilArchived(restored, first);
+  await restored.close();
+  await using moved = await start('restored', second);
+  await untilArchived(moved, second);
+  const own = await deleteStreamInOwnLog(moved.client);
+  await until(
+    'the upload of the named log',
+    () => filesWith(join(root, 'archives'), own).length > 0,
+  );
+  await moved.client.logs.delete('own');
+  const { stderr } = await shell.run(['reclaim', '--erase', '--data', data]);
+  await rm(/(\S+) has a deleted copy/.exec(stderr)?.[1] ?? '', { recursive: true });
+  await using other = await open({
+    ...options(second),
+    directory: join(root, 'other'),
+    clusterName: 'other',
+  });
+  await other.keys.set('name', 'of another cluster');
+  await untilArchived(other, second);
+
+  const output = await shell.output([
+    'reclaim',
+    '--erase',
+    '--trim-archive',
+    '--json',
+    '--data',
+    data,
+  ]);
+  const { archives } = JSON.parse(String(output)) as Erased;
+  const kindsOf = (wanted: string): string[] => {
+    const kinds = filesWith(join(root, 'archives'), wanted).map((path) => {
+      const found = archives.find(({ url }) => archiveIn(root, `archives/${path}`).startsWith(url));
+      return `${path.split(sep)[0]} ${found?.kind ?? 'not named'}`;
+    });
+    return [...new Set(kinds)].sort();
+  };
+  t.same(kindsOf(text), ['first unused', 'second trimmed']);
+  t.same(kindsOf(own), ['second unused']);
+  t.same(kindsOf('of another cluster'), ['second not named']);
+  t.equal(archives.filter(({ url }) => url.startsWith(second)).length, 2, 'no other prefix in use');
+});
 
 /** Creates and deletes a stream in the log `own`. Returns the text that it had. */
 async function deleteStreamInOwnLog(client: Client): Promise<string> {

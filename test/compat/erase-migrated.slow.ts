@@ -5,7 +5,7 @@ import { quiet } from '../../common/logger.js';
 import { open } from '../../index.js';
 import { Shell } from '../cli/shell.js';
 import { collect, textsOf } from '../client/helpers.js';
-import { filesWith } from '../support/file-search.js';
+import { filesWith, newMarker } from '../support/file-search.js';
 import { unpackFixture } from './stored-cluster-fixtures.js';
 import type { StoredMigration } from './stored-migration.js';
 
@@ -29,11 +29,23 @@ for (const [name, entries] of [
     await loglog.client.append('new entry');
     const erase = ['reclaim', '--erase', '--data', directory];
     if (entries.length > 0) {
+      const later = newMarker();
+      await loglog.keys.set(later, later);
+      await loglog.keys.delete(later);
       const { status, stderr } = await shell.run(erase);
       t.equal(status, 6);
+      t.match(stderr, /are erased from n1, except .* before that upgrade may remain there/);
+      t.same(filesWith(directory, later), []);
       t.same(textsOf(await collect(loglog.client.read())), [...entries, 'new entry']);
-      const [, advice = ''] = /between your entries.* run 'loglog (trim [^']+)'/.exec(stderr) ?? [];
-      await shell.output(advice.split(' '));
+      const advice = (/run 'loglog ([^']+)'/.exec(stderr)?.[1] ?? '').split(' ');
+
+      const reader = loglog.client.cursor('reader');
+      await reader.save(0);
+      t.match(await shell.run(advice), { status: 6, stderr: /cannot trim .* cursor "reader"/ });
+      await reader.remove();
+      await shell.output(advice);
+      const moved = loglog.client.log('before-upgrade');
+      t.same(textsOf(await collect(moved.read())), entries, 'each entry is copied once');
     }
     await shell.output(erase);
     t.same(filesWith(directory, text), []);

@@ -3,6 +3,7 @@ import type { Client } from '../../../client/client.js';
 import { internal } from '../../../client/internal.js';
 import { sleep, timeoutMsMax } from '../../../common/call-scope.js';
 import type {
+  ArchiveListing,
   ErasureService,
   MachineReply,
   MachineStep,
@@ -63,7 +64,12 @@ export class ErasureNodes {
     { service, log }: { readonly service: ErasureService; readonly log: string },
     step: MachineStep,
   ): Promise<MachineReply | null> {
-    return this.#call(node, service, { log, step }, timeoutMsMax, unfinished);
+    return this.#call(node, service, { log, ...step }, timeoutMsMax, unfinished);
+  }
+
+  /** Only nodes have access to an archive. */
+  list(node: string, archive: string): Promise<ArchiveListing> {
+    return this.#call(node, erasureServices.logs, { archive }, timeoutMsMax, unfinished);
   }
 
   async #call<Reply>(

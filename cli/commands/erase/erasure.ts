@@ -6,8 +6,9 @@
  * 2. Every replica waits for the snapshots and packs of earlier states. Each log's end then divides it: only the part before has
  *    deleted data.
  * 3. The leaders have all machines write snapshots, and reclaim that part. This ends when no node lists a file of it.
- * 4. Every replica rewrites its store. That follows step 3, after which no store can be rebuilt from an earlier snapshot.
- * 5. Every node lists its files again.
+ * 4. If the operator has ordered it, the command trims what reclaiming must leave: archived history, and old records between entries.
+ * 5. Every replica rewrites its store. That follows step 3, after which no store can be rebuilt from an earlier snapshot.
+ * 6. Every node lists its files again, and one lists each archive.
  *
  * Whatever only an operator can remove is collected, and fails the erasure after everything else is gone.
  */
@@ -16,37 +17,41 @@ import { sleep, timeoutMsMax } from '../../../common/call-scope.js';
 import { quiet } from '../../../common/logger.js';
 import { performStep } from '../../../host/erasure.js';
 import type {
-  ArchivedPart,
   ErasureService,
   LogSurvey,
   MachineReply,
   MachineStep,
   Obstacle,
   Survey,
+  UntrimmedPart,
 } from '../../../proto/erasure.js';
 import { erasureServices } from '../../../proto/erasure.js';
-import { LogLogError } from '../../../proto/errors.js';
+import { asLogLogError, LogLogError } from '../../../proto/errors.js';
 import { machineLogOf } from '../../../proto/machine-log.js';
 import type { Gateway } from '../../../streams/service/gateway.js';
 import { openGateway } from '../../../streams/service/open-gateway.js';
 import { erasableStreams } from '../../../streams/service/stream-erasure.js';
+import type { ArchivedCopy } from './archived-copies.js';
+import { archivedCopies } from './archived-copies.js';
 import { ErasureNodes } from './erasure-nodes.js';
+import { copyEntries, hasEntries } from './move-entries.js';
+import type { Orders, Unordered } from './orders.js';
+import { destinationOf, isOrdered, numbered, ordersNeeded } from './orders.js';
 
 /** The pause between two surveys doubles, because nodes log each administrative call. */
 const pollMsMin = 25;
 const pollMsMax = 1000;
 
+/** The leader reads the archived segments after the last base. */
+const trimTimeoutMs = 120_000;
+
 /** The store of a shard that has just arrived on a node opens within this time. */
 const storeOpenMsMax = 5000;
-
-export interface ArchivedCopy extends ArchivedPart {
-  /** Null for the default log. */
-  readonly log: string | null;
-}
 
 export interface Erased {
   readonly nodes: readonly string[];
   readonly archives: readonly ArchivedCopy[];
+  readonly liveCopies: readonly string[];
 }
 
 /** A built-in machine in one log. */
@@ -62,19 +67,24 @@ type Surveys = ReadonlyMap<string, Survey>;
 export class Erasure {
   readonly #client: Client;
   readonly #signal: AbortSignal;
+  readonly #orders: Orders;
   readonly #nodes: ErasureNodes;
   /** What only an operator can remove. */
   readonly #holds = new Set<string>();
+  readonly #liveCopies = new Set<string>();
   readonly #offsets = new Map<string, number>();
   /** By node, the directories of the stores that it has rewritten. */
   readonly #rewritten = new Map<string, Set<string>>();
-  /** The replicas that this process runs. */
-  readonly #gateways: Gateway[] = [];
+  /** The replicas that this process runs, by log. */
+  readonly #gateways = new Map<string, Gateway>();
+  /** The node whose replica has purged each machine, unless that was in this process. */
+  readonly #purgers = new Map<Target, string>();
   /** What the erasure is waiting for, for the message of a timeout. */
   awaited: readonly string[] = [];
 
-  constructor(client: Client, signal: AbortSignal) {
+  constructor(client: Client, signal: AbortSignal, orders: Orders = {}) {
     this.#client = client;
+    this.#orders = orders;
     this.#signal = signal;
     this.#nodes = new ErasureNodes(client, signal);
   }
@@ -84,37 +94,86 @@ export class Erasure {
     const first = await this.#untilClear(() => []);
     const targets = targetsIn(first);
     this.awaited = ['the states are being purged'];
-    const purgers = await Promise.all(targets.map((target) => this.#purge(target, first)));
+    await Promise.all(targets.map((target) => this.#purge(target, first)));
     this.awaited = ['a snapshot that was already in progress has not ended'];
-    await Promise.all(targets.map((target) => this.#onAll(target, 'settle', first)));
+    await Promise.all(targets.map((target) => this.#onAll(target, { step: 'settle' }, first)));
     for (const { log } of targets) {
       const { end } = await this.#client.log(log).end({ signal: this.#signal });
       this.#offsets.set(log, end);
     }
     await this.#nodes.survey([...this.#offsets]);
-    await Promise.all(targets.map((target, at) => this.#snapshot(target, purgers[at])));
-    await this.#untilClear(() => []);
+    await Promise.all(targets.map((target) => this.#snapshot(target)));
+    const unordered = await this.#trim(targets, await this.#untilClear(() => []));
     const last = await this.#untilClear((surveys) => this.#rewrite(targets, surveys));
+    const nodes = [...last.keys()];
+    if (unordered.length > 0) throw ordersNeeded(nodes, [...this.#holds], unordered, this.#orders);
     if (this.#holds.size > 0) throw remains([...this.#holds]);
-    return { nodes: [...last.keys()], archives: archivesIn(last) };
+    // A part that was not known before, such as that of a log whose archive has just begun.
+    if (untrimmedIn(last).size > 0) throw remains(['a log has changed during the erasure']);
+    this.awaited = ['the archive is being listed'];
+    const archives = await archivedCopies(this.#nodes, last);
+    return { nodes, archives, liveCopies: [...this.#liveCopies] };
   }
 
-  /** Returns the node that has done it; undefined if none runs the machine. */
-  async #purge(target: Target, surveys: Surveys): Promise<string | undefined> {
+  async #purge(target: Target, surveys: Surveys): Promise<void> {
     const isLeader = (node: string): number => Number(node === target.leader);
     for (const node of hostsOf(target, surveys).sort((a, b) => isLeader(b) - isLeader(a))) {
-      const reply = await this.#nodes.step(node, target, 'purge');
+      const reply = await this.#nodes.step(node, target, { step: 'purge' });
       if (reply === null) continue;
-      this.#noteHolds(reply);
-      return node;
+      this.#purgers.set(target, node);
+      return this.#note(reply);
     }
     if (target.service === erasureServices.streams) await this.#purgeHere(target);
     else this.#holds.add("no node runs the keys and jobs; start one with 'loglog serve' or open()");
-    return undefined;
   }
 
-  async #snapshot(target: Target, node: string | undefined): Promise<void> {
-    if (node !== undefined) await this.#nodes.step(node, target, 'snapshot');
+  async #snapshot(target: Target): Promise<void> {
+    const node = this.#purgers.get(target);
+    if (node !== undefined) await this.#nodes.step(node, target, { step: 'snapshot' });
+  }
+
+  /** Returns the parts that the operator has not ordered to be trimmed. */
+  async #trim(targets: readonly Target[], surveys: Surveys): Promise<Unordered[]> {
+    const signal = this.#signal;
+    const unordered: Unordered[] = [];
+    for (const [log, part] of untrimmedIn(surveys)) {
+      const replicas = replicasIn(surveys).filter(({ name }) => name === log);
+      const client = log === undefined ? this.#client : this.#client.log(log);
+      const subject = log === undefined ? 'the default log' : `log ${log}`;
+      const { before } = part;
+      this.awaited = [`${subject} is being trimmed at offset ${before}`];
+      try {
+        const hasMoved = replicas.some((replica) => replica.hasMoved);
+        const isMixed = part.isMixed || (hasMoved && (await hasEntries(client, before, signal)));
+        const found = { ...part, log, isMixed };
+        if (!isOrdered(found, this.#orders)) unordered.push(found);
+        else if (replicas.every(({ holds }) => holds.length === 0)) {
+          if (isMixed) await copyEntries(client, destinationOf(log), before, signal);
+          if (part.isTiered) await this.#repack(targets, log, before);
+          await client.trim(before, { signal, timeoutMs: trimTimeoutMs });
+        }
+      } catch (error) {
+        if (signal.aborted) throw error;
+        this.#holds.add(`cannot trim ${subject}: ${asLogLogError(error).message}`);
+      }
+    }
+    return unordered;
+  }
+
+  async #repack(
+    targets: readonly Target[],
+    log: string | undefined,
+    before: number,
+  ): Promise<void> {
+    const target = targets.find(
+      (each) => each.log === log && each.service === erasureServices.streams,
+    );
+    if (target === undefined) return;
+    this.awaited = [`the tiered streams of log ${log} are being copied; see 'loglog status'`];
+    const step = { step: 'repack', before } as const;
+    const [node, gateway] = [this.#purgers.get(target), this.#gateways.get(target.log)];
+    if (node !== undefined) await this.#nodes.step(node, target, step);
+    else if (gateway !== undefined) await performStep(erasableStreams(gateway), step, this.#signal);
   }
 
   /** Streams that only clients run get a replica in the memory of this process, which also writes the snapshot. */
@@ -123,16 +182,17 @@ export class Erasure {
     const opening = { signal, timeoutMs: timeoutMsMax };
     const settings = { logger: quiet, hotBytes: Infinity, opening };
     const gateway = await openGateway(this.#client.log(log), settings, { logger: quiet });
-    this.#gateways.push(gateway);
+    this.#gateways.set(log, gateway);
     for (const step of ['purge', 'settle'] as const)
-      this.#noteHolds(await performStep(erasableStreams(gateway), step, signal));
+      this.#note(await performStep(erasableStreams(gateway), { step }, signal));
   }
 
   async close(): Promise<void> {
-    await Promise.allSettled(this.#gateways.map((gateway) => gateway.close()));
+    await Promise.allSettled(Array.from(this.#gateways.values(), (gateway) => gateway.close()));
   }
 
-  #noteHolds({ holds = [] }: MachineReply): void {
+  #note({ holds = [], liveCopies = [] }: MachineReply): void {
+    for (const copy of liveCopies) this.#liveCopies.add(copy);
     for (const hold of holds) this.#holds.add(hold);
   }
 
@@ -158,7 +218,7 @@ export class Erasure {
         const name = `${target.service} ${target.log}`;
         if (done.has(name)) continue;
         this.awaited = [`node ${node} is rewriting a store of log ${target.log}`];
-        const reply = await this.#nodes.step(node, target, 'rewrite');
+        const reply = await this.#nodes.step(node, target, { step: 'rewrite' });
         if (reply !== null) this.#rewritten.set(node, done.add(name).add(reply.directory ?? name));
       }
     }
@@ -194,10 +254,8 @@ export function remains(
   reasons: readonly string[],
   code: 'CONDITION_FAILED' | 'DEADLINE' = 'CONDITION_FAILED',
 ): LogLogError {
-  const list =
-    reasons.length === 1 ? reasons : reasons.map((reason, at) => `(${at + 1}) ${reason}`);
   const start = code === 'DEADLINE' ? 'the erasure has timed out' : 'deleted data remains';
-  return new LogLogError(code, `${start}: ${list.join('; ')}; then repeat this command`);
+  return new LogLogError(code, `${start}: ${numbered(reasons)}; then repeat this command`);
 }
 
 /** Omits a named log whose old records are only those of an application's machines. */
@@ -232,8 +290,10 @@ function obstaclesIn(surveys: Surveys): Obstacle[] {
     ...obstacle,
     reason: `node ${node}: ${obstacle.reason}`,
   });
+  const untrimmed = untrimmedIn(surveys);
   const isHeld = (log: string | undefined): boolean =>
-    replicas.some(({ name, holds }) => name === log && holds.length > 0);
+    replicas.some(({ name, holds }) => name === log && holds.length > 0) ||
+    untrimmed.get(log)?.isMixed === true;
   return [
     ...replicas.flatMap(({ holds }) => holds),
     ...replicas.flatMap(({ node, name, remainder }) =>
@@ -243,9 +303,13 @@ function obstaclesIn(surveys: Surveys): Obstacle[] {
   ];
 }
 
-function archivesIn(surveys: Surveys): ArchivedCopy[] {
-  const copies = new Map<string | undefined, ArchivedCopy>();
-  for (const { name, archive } of replicasIn(surveys))
-    if (archive) copies.set(name, { log: name ?? null, ...archive });
-  return [...copies.values()];
+/** By log, according to its leader. During an election, any replica's report counts. */
+function untrimmedIn(surveys: Surveys): Map<string | undefined, UntrimmedPart> {
+  const replicas = replicasIn(surveys);
+  const parts = new Map<string | undefined, UntrimmedPart>();
+  for (const { name, untrimmed, isLeader } of replicas) {
+    const hasLeader = replicas.some((other) => other.name === name && other.isLeader);
+    if (untrimmed !== undefined && (isLeader || !hasLeader)) parts.set(name, untrimmed);
+  }
+  return parts;
 }

@@ -169,6 +169,14 @@ export class S3Store implements ObjectStore {
     );
   }
 
+  async isVersioned(signal?: AbortSignal): Promise<boolean> {
+    const { Status } = await this.#request('list', '', signal, (client, abortSignal) =>
+      client.getBucketVersioning({ Bucket: this.#location.bucket }, { abortSignal }),
+    );
+    // A bucket keeps its versions while versioning is suspended.
+    return Status !== undefined;
+  }
+
   close(): void {
     this.#client.destroy();
   }

@@ -55,6 +55,11 @@ export class Archiver {
     return this.#context.policy.expectedUrl !== undefined;
   }
 
+  /** Whether this node never writes to an archive, and so cannot remove archived entries. */
+  get onlyReads(): boolean {
+    return this.#context.settings.onlyReadsArchive === true;
+  }
+
   /** Whether this node or a peer knows of an archive. */
   get isExpected(): boolean {
     const reports = [...this.#context.reports.values()];
@@ -205,7 +210,7 @@ export class Archiver {
   /** Tasks start once the first batch of the term is committed: the recorded archive is final then. */
   #review(): Leadership | undefined {
     if (this.#leadership === undefined && !this.isEnabled) return undefined;
-    if (this.#context.settings.onlyReadsArchive === true) return undefined;
+    if (this.onlyReads) return undefined;
     const { driver, store } = this.#context;
     const term = this.isEnabled ? driver.leadingTerm : null;
     if (this.#leadership?.term === term) return this.#leadership;

@@ -110,6 +110,17 @@ t.test('S3', { skip: withoutSeaweed }, async (t) => {
     for (const action of ['s3:GetObjectTagging', 's3:PutObjectTagging']) t.match(policy, action);
   });
 
+  await t.test('the policy permits asking whether the bucket has had versioning', async (t) => {
+    const Bucket = 'versioned';
+    t.equal(await store.isVersioned?.(), false);
+    await admin.createBucket({ Bucket });
+    useEndpoint(endpoint, 'admin');
+    for (const Status of ['Enabled', 'Suspended'] as const) {
+      await admin.putBucketVersioning({ Bucket, VersioningConfiguration: { Status } });
+      t.equal(await withStore(`s3://${Bucket}`, async (other) => other.isVersioned?.()), true);
+    }
+  });
+
   await t.test('rejected credentials are loaded again', async (t) => {
     const file = join(await temporaryDirectory(t), 'credentials');
     const useKey = (user: string): Promise<void> =>
