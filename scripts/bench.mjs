@@ -5,6 +5,7 @@ import { fileURLToPath } from 'node:url';
 const programs = new Map(
   Object.entries({
     compare: 'compare/main.js',
+    cut: 'cut.js',
     erase: 'erase.js',
     'event-store': 'event-store/main.js',
     links: 'links/main.js',

@@ -216,7 +216,7 @@ export class MemoryDisk implements Disk {
     return this.#operation('rename', () => {
       this.#checkSpace('rename', to);
       if (this.#tree.moveDirectory(from, to)) return;
-      if (dirname(from) !== dirname(to)) throw failure('EXDEV', `${from} to ${to}`);
+      if (dirname(from) !== dirname(to)) return this.#moveFile(from, to);
       this.#change(dirname(from), {
         type: 'rename',
         from: basename(from),
@@ -224,6 +224,14 @@ export class MemoryDisk implements Disk {
         file: this.#tree.file(from),
       });
     });
+  }
+
+  /** Durable at once, like the move of a directory. */
+  #moveFile(from: string, to: string): void {
+    const file = this.#tree.file(from);
+    this.#change(dirname(to), { type: 'create', name: basename(to), file });
+    this.#change(dirname(from), { type: 'remove', name: basename(from), file });
+    for (const path of [to, from]) this.#tree.directory(dirname(path)).beginSync()();
   }
 
   remove(path: string): Promise<void> {

@@ -54,8 +54,12 @@ export async function survey(
   // Until then, the node does not offer the service of its streams.
   if (host.fault?.kind === 'replaying') obstacles.push({ reason: host.fault.reason });
   for (const key of await listLogsDirectory(disk, directory)) {
-    if (!isLogKey(key.split('.', 1)[0] ?? '')) continue;
     const path = join(directory, replicasDirectoryName, key);
+    if (key.startsWith('_')) {
+      const reason = `${path} has data that a reset, salvage or restore has left; delete it`;
+      obstacles.push({ reason, waitMs: 0 });
+    }
+    if (!isLogKey(key.split('.', 1)[0] ?? '')) continue;
     const hosted = host.hostedAt(key);
     const { name, serving } = hosted ?? {};
     if (serving === undefined) obstacles.push(...closedReplica(path, hosted));

@@ -108,8 +108,7 @@ class BackupRun implements BackupOutcome {
     await this.#copy(name);
     const cut = await this.#previousCut();
     for (const log of this.#logs.values()) {
-      if (cut !== undefined) await log.markIfAheadOf(cut);
-      await log.commit();
+      await (cut === undefined ? log.commit() : log.commitWithout(cut));
       await finishRun(this.#environment.disk, log.directory);
     }
     await this.#report(this.#log(name), observer);

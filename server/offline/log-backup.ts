@@ -7,7 +7,13 @@ import type { BackupCut, CopiedEnd } from './backup-cut.js';
 import { saveMark } from './backup-cut.js';
 import { isMismatch } from './backup-history.js';
 import { lockBackup } from './backup-lock.js';
-import { commitReplacement, keepUncut, removeUncut, stagingIn } from './backup-replacement.js';
+import {
+  commitReplacement,
+  keepUncut,
+  removeUncut,
+  settleReplacement,
+  stagingIn,
+} from './backup-replacement.js';
 import type { BackupUpdate, CopiedUpdate, UpdateRequest } from './backup-update.js';
 import { unlessOvertaken, updateBackup } from './backup-update.js';
 import type { OfflineEnvironment } from './offline-log.js';
@@ -46,7 +52,10 @@ export class LogBackup {
     this.#lock ??= await lockBackup(this.#environment.disk, this.directory, clusterId);
   }
 
+  /** After a failure, a staged copy would occupy disk space until the next run. That run also repeats what fails here. */
   async unlock(): Promise<void> {
+    if (this.#copied?.isStaged === true)
+      await settleReplacement(this.#environment.disk, this.directory).catch(() => undefined);
     await this.#lock?.release();
   }
 
@@ -105,19 +114,24 @@ export class LogBackup {
 
   /** For a run that has failed. The old copy stays, because the cut needs it. */
   async keepBeside(cut: BackupCut): Promise<void> {
-    await this.markIfAheadOf(cut);
+    await this.#markIfAheadOf(cut);
     if (this.#copied?.isStaged !== true) return this.commit();
     await keepUncut(this.#environment.disk, this.directory);
     const { kept: _kept, ...uncut } = this.#copied;
     this.#copied = uncut;
   }
 
-  /** For a run that ends without a new cut. A restore then asks whether to give up the cut or these entries. */
-  async markIfAheadOf(cut: BackupCut): Promise<void> {
-    if (this.#copied === undefined) return;
-    const { state, isStaged } = this.#copied;
+  /** For a run of this log alone, which takes no cut. Its user may never take one again, so the old copy is not kept. */
+  async commitWithout(cut: BackupCut): Promise<void> {
+    if (this.#copied?.isStaged !== true) await this.#markIfAheadOf(cut);
+    else await saveMark(this.#environment.disk, this.directory, 'ahead-of', cut);
+    await this.commit();
+  }
+
+  /** A restore then asks whether to give up the cut or these entries. */
+  async #markIfAheadOf(cut: BackupCut): Promise<void> {
     const { end = 0 } = cut.logs.find(({ name }) => name === this.name) ?? {};
-    if (isStaged === true || state.dataEnd > end)
+    if ((this.#copied?.state.dataEnd ?? 0) > end)
       await saveMark(this.#environment.disk, this.directory, 'ahead-of', cut);
   }
 }

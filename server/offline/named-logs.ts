@@ -12,7 +12,8 @@ import {
   replicasIn,
   saveLabel,
 } from '../identity/replica-label.js';
-import { isLive } from '../log/catalogue.js';
+import type { Catalogue } from '../log/catalogue.js';
+import { findRecord, isLive } from '../log/catalogue.js';
 import type { ArchiveSource } from './archive-source.js';
 import { listObjects } from './archive-source.js';
 import type { LineageEnvironment } from './lineage.js';
@@ -175,6 +176,23 @@ export async function recoverReplica(
   const { recovered, lineage } = await leaveLineage(environment, directory, identity, survivor);
   await beginLineage(environment, directory, lineage);
   return { ...recovered, key };
+}
+
+/**
+ * Adoption retires the replicas that the catalogue lists. One that was copied from the lost cluster would instead
+ * compete with the seeded replica for the name. Its files are kept.
+ */
+export async function retireForeignReplicas(
+  disk: Disk,
+  { data, catalogue }: { readonly data: string; readonly catalogue: Catalogue },
+  name: string,
+): Promise<void> {
+  for (const { key, directory, label } of await replicasIn(disk, data)) {
+    const record = label?.record;
+    if (record?.name !== name || !isLive(record) || findRecord(catalogue, key) !== undefined)
+      continue;
+    await saveLabel(disk, directory, { name, record: { ...record, state: 'replaced' } });
+  }
 }
 
 /** A key stands for one lineage, so a new lineage needs a new key. */

@@ -22,6 +22,7 @@ import { hasLeavingMachines } from '../log/role.js';
 import type { BegunLineage, LineageEnvironment, NewLineage } from './lineage.js';
 import { beginLineage } from './lineage.js';
 import { readStoppedLog } from './machine-logs.js';
+import { retireForeignReplicas } from './named-logs.js';
 import type { OfflineEnvironment } from './offline-log.js';
 import { OfflineLog } from './offline-log.js';
 
@@ -162,8 +163,13 @@ async function register(
     else
       added.push({ ...(await recordOf(disk, data, name, given.key, previous)), ...stamp, epoch });
   }
+  // A node opens its replicas before it has read the catalogue, and a damaged one of the reserved log would stop it.
+  for (const name of provided.keys())
+    await retireForeignReplicas(disk, { data, catalogue: added }, name);
   if (replaced.length + added.length === 0) return;
   await log.appendOwn(term, ['logs', catalogueBody([...replaced, ...added])]);
+  // The node is the only voter. With the batch in its checkpoint, it never lists a replaced log.
+  log.store.commit(log.store.endOffset);
   for (const record of added.filter((each) => each.epoch === epoch)) {
     const { directory } = replicaDirectory(data, record.key);
     await saveLabel(disk, directory, { name: record.name, record });

@@ -8,7 +8,6 @@ import type { ClusterObserver, NamedLogSource } from './new-cluster.js';
 import { completeCluster, registerMachineLog, unlistedLogs } from './new-cluster.js';
 import type { RecoverableLog } from './recovery-plan.js';
 import { inspectForRecovery, machineLogToRecover, planRecovery } from './recovery-plan.js';
-import { retireForeignReplicas } from './seeded-replicas.js';
 import type { Recovered } from './surviving-log.js';
 import { leaveLineage, logToRecover, ownIdentity } from './surviving-log.js';
 
@@ -138,14 +137,7 @@ async function chooseSources(
     },
   }));
   if (machines === undefined && root.catalogue.some(({ name }) => name === machineLogName))
-    sources.push({
-      name: machineLogName,
-      async provide() {
-        // A damaged replica would stop the node. Its files are kept.
-        await retireForeignReplicas(disk, { data, catalogue: [] }, machineLogName);
-        return 'none';
-      },
-    });
+    sources.push({ name: machineLogName, provide: async () => 'none' });
   const isHeld = (name: string): boolean => replicas.some((replica) => replica.name === name);
   return { sources, inspected, others: isAll ? others.filter((name) => !isHeld(name)) : others };
 }

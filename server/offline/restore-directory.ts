@@ -9,7 +9,7 @@ import { asFields } from '../disk/json-file.js';
 import { createSlots, readSlots } from '../disk/slot-file.js';
 import { checkEmpty } from '../identity/directory.js';
 import { hasIdentityOf, restoringIdentity } from '../identity/migration-state.js';
-import { listLogsDirectory, replicasDirectoryName } from '../identity/replica-label.js';
+import { replicasDirectoryName } from '../identity/replica-label.js';
 import { segmentsIn } from '../log/segment.js';
 import { whileLocked } from './named-logs.js';
 
@@ -31,7 +31,7 @@ export async function inRestoreDirectory<T>(
     if (await hasIdentityOf(disk, directory, restoringIdentity)) await discard(disk, directory);
     else await checkEmpty(disk, directory, new Set(['lock', replicasDirectoryName]));
     const ownsLogs = namedLogs === 'own';
-    if (ownsLogs && (await listLogsDirectory(disk, directory)).length > 0) {
+    if (ownsLogs && (await disk.list(directory)).includes(replicasDirectoryName)) {
       const message = `${directory} contains logs/; to keep those logs and restore only the default log, add --log _default; to restore every log, use an empty directory`;
       throw new LogLogError('DIRECTORY_NOT_EMPTY', message);
     }

@@ -122,6 +122,10 @@ export async function chooseCut(
   const cut = await sourceAt(source).findCut(environment, lineage);
   if (cut === undefined && upTo === 'cut')
     throw new LogLogError('CONFIG_INVALID', `${source} has no cut; omit --until`);
+  if (cut?.damaged?.length)
+    onWarning?.(
+      `${source} has lost the newest objects of ${cut.damaged.join(', ')}; a restore uses the older cut of ${new Date(cut.timeMs).toISOString()}`,
+    );
   if (cut === undefined || cut.ahead.length === 0) return cut;
   const problem = `${source} has all logs as of ${new Date(cut.timeMs).toISOString()}, and later writes of ${cut.ahead.join(', ')}`;
   const keeping =

@@ -27,6 +27,8 @@ export interface FoundCut extends Cut {
   readonly ahead: readonly string[];
   /** Whether those are more than the source normally loses, so that only the operator may give them up. */
   readonly isFarBehind: boolean;
+  /** The logs whose objects do not reach a newer cut. */
+  readonly damaged?: readonly string[];
 }
 
 /** What an interrupted run has added does not count, because that run has never reported a result. */
@@ -52,14 +54,17 @@ export async function cutOfArchive(
     withArchive(environment, log.name ? logLocation(url, log.name) : url, async (source) => {
       const archived = new ArchivedLog(source, new ObjectNames(log), []);
       await archived.refresh();
+      if (archived.end < log.end) await archived.refresh();
       return work(archived);
     });
+  const damaged = new Set<string>();
   for (const cut of cuts) {
     const spans = new Map<string, number | undefined>();
     for (const log of cut.logs) {
       const span = await inLog(log, (archived) => spanAfter(archived, log.end));
-      if (span === 'incomplete') break;
-      spans.set(log.name ?? defaultLogName, span);
+      const { name = defaultLogName } = log;
+      if (span === 'incomplete') damaged.add(name);
+      else spans.set(name, span);
     }
     if (spans.size < cut.logs.length) continue;
     for (const [name, spanMs] of await newerLogs(environment, url, cut)) spans.set(name, spanMs);
@@ -68,6 +73,7 @@ export async function cutOfArchive(
     return {
       ...cut,
       ahead,
+      damaged: [...damaged],
       isFarBehind: [...spans.values()].some((spanMs = 0) => spanMs > usualMs),
     };
   }

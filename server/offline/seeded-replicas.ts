@@ -3,14 +3,14 @@ import { assert, LogLogError } from '../../proto/errors.js';
 import { isMachineLog, machineLogName } from '../../proto/machine-log.js';
 import type { Disk } from '../disk/disk.js';
 import { firstVersionOf, loadIdentity } from '../identity/identity.js';
-import { replicasIn, saveLabel } from '../identity/replica-label.js';
+import { replicasIn } from '../identity/replica-label.js';
 import type { Catalogue } from '../log/catalogue.js';
-import { findRecord, isLive } from '../log/catalogue.js';
+import { isLive } from '../log/catalogue.js';
 import { hasLeavingMachines } from '../log/role.js';
 import type { LineageEnvironment } from './lineage.js';
 import { endsBeforeRole } from './machine-logs.js';
 import type { NodeNames, StoredLog } from './named-logs.js';
-import { storedReplicas } from './named-logs.js';
+import { retireForeignReplicas, storedReplicas } from './named-logs.js';
 import { OfflineLog } from './offline-log.js';
 import type { Seed, SeededFormat } from './seeded-log.js';
 import { drawLogId, seedReplica } from './seeded-log.js';
@@ -113,21 +113,4 @@ export async function addSeededReplica(
   assert(clusterId !== undefined, 'only a migrated node has a reserved log');
   await seedReplica(environment, target.data, name, { ...target, clusterId }, seeds);
   await retireForeignReplicas(environment.disk, target, name);
-}
-
-/**
- * Adoption retires the replicas that the catalogue lists. One that was copied from the lost cluster would instead
- * compete with the seeded replica for the name. Its files are kept.
- */
-export async function retireForeignReplicas(
-  disk: Disk,
-  { data, catalogue }: Pick<SeedTarget, 'data' | 'catalogue'>,
-  name: string,
-): Promise<void> {
-  for (const { key, directory, label } of await replicasIn(disk, data)) {
-    const record = label?.record;
-    if (record?.name !== name || !isLive(record) || findRecord(catalogue, key) !== undefined)
-      continue;
-    await saveLabel(disk, directory, { name, record: { ...record, state: 'replaced' } });
-  }
 }

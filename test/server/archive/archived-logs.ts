@@ -15,6 +15,7 @@ export class ArchivedLogs {
   readonly site: LogsCluster;
   /** Why logs have failed in the last restore. */
   failures: string[] = [];
+  warnings: string[] = [];
 
   /** Logs a and b each have their name as an entry. */
   static async start(): Promise<ArchivedLogs> {
@@ -64,10 +65,12 @@ export class ArchivedLogs {
     changes: Partial<RestoreRequest> = {},
   ): Promise<readonly string[]> {
     this.failures = [];
+    this.warnings = [];
     const outcome = restoreAll(
       offlineEnvironment(this.site.cluster, disk),
       { ...request, ...changes },
       {
+        onWarning: (message) => this.warnings.push(message),
         onFailure: ({ error }) => this.failures.push((error as Error).message),
       },
     );

@@ -47,7 +47,9 @@ t.test('the objects of a deleted log do not stand in for a new log of its name',
   const current = [...logs.storeOf('a').objects.keys()].filter((name) => !old.includes(name));
   logs.removeObjects('a', current);
   t.match(await logs.verify(), { ...intact, a: /another log of that name/ });
-  t.same(await logs.restore(new MemoryDisk()), ['a']);
+  t.same(await logs.restore(new MemoryDisk(), { upTo: 'end' }), ['a']);
+  t.same(await logs.restore(new MemoryDisk()), [], 'an older cut is complete');
+  t.match(logs.warnings, [/has lost the newest objects of a; a restore uses the older cut/]);
 });
 
 t.test('after a restore, either lineage of a named log may be the one that is gone', async (t) => {

@@ -43,12 +43,18 @@ async function saveMachines(site: Site, disk: MemoryDisk): Promise<BackupUpdate>
 }
 
 /** Verifies a backup, and returns another disk on which it is restored. */
-async function restoredDisk(site: Site, source: MemoryDisk, from = backup): Promise<MemoryDisk> {
+async function restoredDisk(
+  site: Site,
+  source: MemoryDisk,
+  from = backup,
+  upTo?: 'cut',
+): Promise<MemoryDisk> {
   const disk = new MemoryDisk();
   disk.restore(source.snapshot());
   assert.deepEqual((await verifyDirectory(disk, from)).problems, []);
-  const request = { source: from, data: directory, id: 'n1', clusterName };
-  await site.run(restoreAll(offlineEnvironment(site.cluster, disk), request));
+  const request = { source: from, data: directory, id: 'n1', clusterName, ...(upTo && { upTo }) };
+  const { omitted } = await site.run(restoreAll(offlineEnvironment(site.cluster, disk), request));
+  assert.deepEqual(omitted, []);
   return disk;
 }
 
@@ -137,7 +143,7 @@ t.test('a gap with an entry of the application is an error', async (t) => {
   await site.run(site.admin.append('never backed up'));
   await trimEntries(site);
   await t.rejects(save(site, disk), { code: 'OFFSET_TRIMMED' });
-  const { admin, cluster } = await restored(site, disk);
+  const { admin, cluster } = await Site.from(await restoredDisk(site, disk, backup, 'cut'), site);
   t.same(textsOf(await cluster.clock.run(collect(admin.read()))), ['own']);
 });
 
@@ -156,9 +162,9 @@ for (const hasOwnEntry of sized([true], [false, true])) {
       return disk;
     };
     const seen = new Set<number>();
-    const check = async (disk: MemoryDisk): Promise<void> => {
+    const check = async (disk: MemoryDisk, upTo?: 'cut'): Promise<void> => {
       seen.add((await verifyDirectory(disk, replaced)).endOffset);
-      await restoredDisk(site, disk);
+      await restoredDisk(site, disk, backup, upTo);
       await save(site, disk);
       assert.equal((await verifyDirectory(disk, replaced)).endOffset, ends[1]);
       const paths = disk.files().map(({ path }) => path);
@@ -187,7 +193,7 @@ for (const hasOwnEntry of sized([true], [false, true])) {
         failures += 1;
       });
       disk.roomBytes = Infinity;
-      await check(disk);
+      await check(disk, 'cut');
     }
     t.ok(failures > 1);
     t.same([...seen], ends);
@@ -345,18 +351,36 @@ t.test('a named log is followed too, and a new log of the same name is refused',
   await cluster.clock.run(root.logs.create('a'));
   const site = await Site.on(cluster, 1, 'a');
   const disk = new MemoryDisk();
+  const saveAlone = async (): Promise<BackupUpdate> => {
+    const place = { host: 'test', type: 'cluster', location: 'cluster' } as const;
+    const source = await site.run(runningSource(cluster.client(), place));
+    const updates: BackupUpdate[] = [];
+    await site.run(
+      runBackup(
+        { disk, clock: cluster.clock },
+        source,
+        backup,
+        { log: 'a' },
+        {
+          onCopied: async (_log, _path, update) => void updates.push(update),
+        },
+      ),
+    );
+    return updates[0] ?? assert.fail();
+  };
   await site.run(site.create('old', 'one'));
-  await save(site, disk);
+  await site.run(backUp(root, backup, 10_000, disk));
   await moveOn(site);
-  const { from, end } = await save(site, disk);
+  const { from, end } = await saveAlone();
   t.ok(from > 1e6);
+  await t.rejects(restoredDisk(site, disk), /later writes of a; .*--until end/);
+  await t.rejects(restoredDisk(site, disk, backup, 'cut'), 'the copy of the cut is gone');
   site.killGateway();
   await site.run(root.logs.delete('a'));
   await site.run(root.logs.create('a'));
-  const again = await Site.on(cluster, 1, 'a');
-  await moveOn(again);
-  await t.rejects(save(again, disk), { code: 'WRONG_CLUSTER' });
-  t.has(await verifyDirectory(disk, backup), { ok: true, endOffset: end });
+  await moveOn(await Site.on(cluster, 1, 'a'));
+  await t.rejects(saveAlone(), { code: 'WRONG_CLUSTER' });
+  t.has(await verifyDirectory(disk, `${backup}/logs/a`), { ok: true, endOffset: end });
 });
 
 t.test('the policy survives a restore if only a named log has machines', async (t) => {

@@ -105,6 +105,21 @@ t.test('a closed machine and a consumer are named, and hold nothing once resolve
   await jobs.run(scenario());
 });
 
+t.test('what a reset has set aside is named', async (t) => {
+  const jobs = await start(firstSeed);
+  const scenario = async (): Promise<void> => {
+    await deleteSecrets(jobs);
+    const { disk } = jobs.cluster.node('n3');
+    await disk.makeDirectory('/data/logs/_previous-1');
+    await t.rejects(erase(jobs), {
+      message: /logs\/_previous-1 has data that a reset.*; delete it/,
+    });
+    await disk.removeTree('/data/logs/_previous-1');
+    await t.resolves(erase(jobs));
+  };
+  await jobs.run(scenario());
+});
+
 t.test('a node whose disk hangs is named', async (t) => {
   const jobs = await start(firstSeed);
   const scenario = async (): Promise<void> => {
