@@ -5,10 +5,9 @@ import { isUrl } from '../../common/parse/archive-url.js';
 import { printable } from '../../common/printable.js';
 import type { VerifyReport } from '../../index.js';
 import { LogLogError } from '../../proto/errors.js';
-import type { SourceEnvironment, VerifiedLog, VerifyOptions } from '../../server/index.js';
+import type { VerifiedLog, VerifyOptions } from '../../server/index.js';
 import {
   checkMigrated,
-  chooseCut,
   systemDisk,
   verifyAll,
   verifyDefaultLog,
@@ -85,24 +84,11 @@ async function verifySelected(
   for await (const verified of results) {
     await printLines(...(json ? jsonLines(verified) : textLines(verified)));
     if (verified.error !== undefined) failed.push(verified);
+    if (verified.warning !== undefined) warn(verified.warning);
     if (verified.unchecked.length > 0)
       warn(`logs on other nodes were not verified: ${verified.unchecked.join(', ')}`);
   }
   checkIntact(failed);
-  if (log === undefined) await checkCut(environment, source, lineage);
-}
-
-/** Fails for a damaged cut. Where a restore would ask the operator to choose, as between lineages, it only warns. */
-async function checkCut(
-  environment: SourceEnvironment,
-  source: string,
-  lineage: number | undefined,
-): Promise<void> {
-  const request = { source, ...(lineage !== undefined && { lineage }) };
-  await chooseCut(environment, request, {}).catch((error: unknown) => {
-    if (!(error instanceof LogLogError) || error.code !== 'CONFIG_INVALID') throw error;
-    warn(error.message);
-  });
 }
 
 /** Throws with the code of the first failure. The problems of the others are on standard output. */

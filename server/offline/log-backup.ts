@@ -1,7 +1,9 @@
 /** The backup of one log during a run. Its directory stays locked from the first copy until the run has ended. */
+import { LogLogError } from '../../proto/errors.js';
 import type { CutEnd } from '../../proto/logs.js';
 import type { DirectoryLock } from '../disk/disk.js';
 import { coverageOf } from '../log/machine-coverage.js';
+import { hasLeavingMachines } from '../log/role.js';
 import { LogCopy } from './backup.js';
 import type { BackupCut, CopiedEnd } from './backup-cut.js';
 import { saveMark } from './backup-cut.js';
@@ -75,7 +77,7 @@ export class LogBackup {
 
   /**
    * Copies the rest of the log up to a cut that was taken after `copy`. Returns undefined if the log must be copied and cut again,
-   * because its base has moved past the copy or it was replaced.
+   * because its base has moved past the copy or it was replaced. Only a volume snapshot can end before its backup.
    */
   async extendTo(cut: CutEnd): Promise<CopiedEnd | undefined> {
     const copied = this.#copied;
@@ -84,7 +86,11 @@ export class LogBackup {
     const directory = isStaged === true ? stagingIn(this.directory) : this.directory;
     const copy = await LogCopy.openAsIs(this.#environment, directory, source);
     try {
+      // Only `copy` knows what must precede a new lineage, or the end of a migration.
       copy.acceptsNewLineage = false;
+      if (hasLeavingMachines(copy.state))
+        copy.beforeSeparation = () =>
+          Promise.reject(new LogLogError('OFFSET_TRIMMED', 'the machines have moved'));
       if (!(await unlessOvertaken(source.copyTo(copy, cut.end)))) return undefined;
     } catch (error) {
       if (isMismatch(error)) return undefined;
@@ -94,9 +100,8 @@ export class LogBackup {
     }
     const { state, firstOffset, endOffset: end } = copy;
     this.#copied = { ...copied, end, state, coverage: coverageOf(state, firstOffset) };
-    return end < cut.end
-      ? undefined
-      : { ...cut, end, firstOffset, chain: state.endChain, timeMs: state.lastTimeMs };
+    if (end !== cut.end && (end < cut.end || source.mayBeSnapshot !== true)) return undefined;
+    return { ...cut, end, firstOffset, chain: state.endChain, timeMs: state.lastTimeMs };
   }
 
   /** Lets a staged copy take effect at the moment at which `cut` is saved. */

@@ -20,6 +20,7 @@ import {
 } from './named-logs.js';
 import { completeCluster, registerMachineLog, unlistedLogs } from './new-cluster.js';
 import { inRestoreDirectory } from './restore-directory.js';
+import { describeLaterWrites } from './restored-cut.js';
 import type { RestoreObserver, RestoreRequest } from './restored-replicas.js';
 import { addReplica, copyLog, RestoredReplicas } from './restored-replicas.js';
 import { defaultLogIdIn } from './seeded-replicas.js';
@@ -122,12 +123,12 @@ export async function chooseCut(
   const cut = await sourceAt(source).findCut(environment, lineage);
   if (cut === undefined && upTo === 'cut')
     throw new LogLogError('CONFIG_INVALID', `${source} has no cut; omit --until`);
-  if (cut?.damaged?.length)
+  if (cut?.skipped !== undefined)
     onWarning?.(
-      `${source} has lost the newest objects of ${cut.damaged.join(', ')}; a restore uses the older cut of ${new Date(cut.timeMs).toISOString()}`,
+      `${source} has lost the newest objects of ${cut.skipped.damaged.join(', ')}; a restore uses the older cut of ${new Date(cut.timeMs).toISOString()}`,
     );
   if (cut === undefined || cut.ahead.length === 0) return cut;
-  const problem = `${source} has all logs as of ${new Date(cut.timeMs).toISOString()}, and later writes of ${cut.ahead.join(', ')}`;
+  const problem = describeLaterWrites(source, cut);
   const keeping =
     '--until end keeps them, but can restore a write or a position without an earlier write to another log';
   if (cut.isFarBehind && upTo === undefined) {

@@ -27,8 +27,8 @@ export interface FoundCut extends Cut {
   readonly ahead: readonly string[];
   /** Whether those are more than the source normally loses, so that only the operator may give them up. */
   readonly isFarBehind: boolean;
-  /** The logs whose objects do not reach a newer cut. */
-  readonly damaged?: readonly string[];
+  /** Set if this is an older cut: the newest one, and the logs whose objects do not reach it. */
+  readonly skipped?: { readonly cut: Cut; readonly damaged: readonly string[] };
 }
 
 /** What an interrupted run has added does not count, because that run has never reported a result. */
@@ -73,7 +73,7 @@ export async function cutOfArchive(
     return {
       ...cut,
       ahead,
-      damaged: [...damaged],
+      ...(damaged.size > 0 && { skipped: { cut: cuts[0] ?? cut, damaged: [...damaged] } }),
       isFarBehind: [...spans.values()].some((spanMs = 0) => spanMs > usualMs),
     };
   }
@@ -136,4 +136,9 @@ function withoutCutAdvice(error: unknown): never {
   if (!isCorruption(error)) throw error;
   const message = `${error.message}; to restore each log as far as it goes, add --until end`;
   throw new LogLogError('DATA_CORRUPT', message, { cause: error });
+}
+
+/** What a restore of this cut leaves out, for a message. */
+export function describeLaterWrites(source: string, { timeMs, ahead }: FoundCut): string {
+  return `${source} has all logs as of ${new Date(timeMs).toISOString()}, and later writes of ${ahead.join(', ')}`;
 }

@@ -5,12 +5,15 @@ import { hasIdentity } from '../identity/identity.js';
 import type { LogRecord } from '../log/catalogue.js';
 import { findRecord, logsInCatalogue } from '../log/catalogue.js';
 import type { SourceEnvironment } from './archive-source.js';
+import { isCorruption } from './backup-check.js';
 import { enclosingBackup } from './backup-replacement.js';
 import type { Track } from './log-sources.js';
 import { missingLogReason, otherLog, sourceAt, storedLogs, untracked } from './log-sources.js';
 import { endsBeforeRole, endsBeforeRoleError } from './machine-logs.js';
 import type { StoredLog } from './named-logs.js';
 import { logLocation, selectLog } from './named-logs.js';
+import type { FoundCut } from './restored-cut.js';
+import { describeLaterWrites } from './restored-cut.js';
 import type { Examined, OnProgress, VerifyReport } from './verify-directory.js';
 import { examineDirectory } from './verify-directory.js';
 
@@ -30,6 +33,7 @@ export interface VerifiedLog {
   readonly unchecked: readonly string[];
   /** Undefined only if the log was checked and is intact. */
   readonly error: Error | undefined;
+  readonly warning?: string;
 }
 
 export async function verifyDefaultLog(
@@ -57,12 +61,40 @@ export async function* verifyAll(
   source: string,
   options: VerifyOptions = {},
 ): AsyncGenerator<VerifiedLog> {
+  // The logs of a running cluster only grow, so the cut is read first. Any other failure recurs below, or is the choice of a lineage.
+  const cut = await sourceAt(source)
+    .findCut(environment, options.lineage)
+    .catch((error: unknown) => (isCorruption(error) ? error : undefined));
   let examined: Examined[] = [];
   const root = await orFailed(environment, undefined, source, async () => {
     examined = await examine(environment, source, options);
     return resultOf(undefined, source, examined);
   });
-  yield* withNamedLogs(environment, source, { root, examined }, options);
+  for await (const verified of withNamedLogs(environment, source, { root, examined }, options))
+    yield withCut(verified, source, cut);
+}
+
+/** A restore ends each log at the cut, so this finds the loss of an end, which the log alone does not reveal. */
+function withCut(
+  verified: VerifiedLog,
+  source: string,
+  found: FoundCut | Error | undefined,
+): VerifiedLog {
+  if (found === undefined || verified.error !== undefined) return verified;
+  const { log, location, reports } = verified;
+  if (found instanceof Error) return log === undefined ? { ...verified, error: found } : verified;
+  const wanted = (found.skipped?.cut ?? found).logs.find(({ name }) => name === log);
+  const report = reports.find(
+    ({ clusterId, lineage }) =>
+      clusterId === wanted?.clusterId && (lineage ?? wanted.lineage) === wanted.lineage,
+  );
+  if (wanted !== undefined && report !== undefined && report.endOffset < wanted.end) {
+    const reason = `${location} ends at ${report.endOffset}, but the newest cut needs it up to ${wanted.end}`;
+    return { ...verified, error: new LogLogError('DATA_CORRUPT', reason) };
+  }
+  if (log !== undefined || !found.isFarBehind) return verified;
+  const warning = `${describeLaterWrites(source, found)}; a restore would need --until cut or --until end`;
+  return { ...verified, warning };
 }
 
 /** Returns the report of the default log, to whose problems those of the named logs are added. */

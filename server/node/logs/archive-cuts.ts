@@ -2,7 +2,7 @@
  * Adds a cut to the archive once per interval, while this node leads the default log. It takes the cut, has every leader upload
  * its log that far, and then writes the object. A cluster that has never had a second log needs no cuts.
  */
-import { sleep, withinLimits } from '../../../common/call-scope.js';
+import { sleep, untilAborted, withinLimits } from '../../../common/call-scope.js';
 import type { Clock } from '../../../common/clock.js';
 import { asLogLogError, LogLogError } from '../../../proto/errors.js';
 import { putCut } from '../../archive/cut-objects.js';
@@ -123,7 +123,7 @@ export class ArchiveCuts {
     // The archive of a log can begin later than an earlier cut ends.
     const starts = cuts.keys.map((key) => ({ key, term: 0, end: 0 }));
     await this.#upload(url, starts, signal);
-    const { cut, ends } = await cuts.take(signal);
+    const { cut, ends } = await untilAborted(cuts.take(), signal);
     const timeMs = defaultLog.control.clusterClock.nowMs();
     await this.#upload(url, ends, signal);
     const { lineage, clusterName } = defaultLog.identity;

@@ -54,6 +54,8 @@ export class CutTaker {
   readonly #parts: CutTakerParts;
   /** Receives the replies to each request in flight. */
   readonly #rounds = new Map<number, (ends: readonly KeyedEnd[]) => void>();
+  #running: Promise<unknown> = Promise.resolve();
+  #next: Promise<TakenCut> | undefined;
 
   constructor(parts: CutTakerParts) {
     this.#parts = parts;
@@ -64,15 +66,14 @@ export class CutTaker {
     return keysOf(this.#parts.catalogue.local);
   }
 
-  /** Throws UNAVAILABLE. */
-  async take(signal: AbortSignal): Promise<TakenCut> {
-    for (let attempt = 1; ; attempt += 1) {
-      const result = await this.#attempt(signal);
-      if (typeof result !== 'string') return result;
-      if (attempt === attemptsMax || signal.aborted) throw new LogLogError('UNAVAILABLE', result);
-      const delayMs = retryMsMin * 2 ** (attempt - 1);
-      await new Promise<void>((resolve) => this.#parts.clock.after(delayMs, resolve));
-    }
+  /** Throws UNAVAILABLE. Calls that wait for the cut in progress share the next one, so that none ends the hold of another. */
+  take(): Promise<TakenCut> {
+    return (this.#next ??= this.#running.then(() => {
+      const taking = this.#retryTaking();
+      this.#next = undefined;
+      this.#running = taking.catch(() => undefined);
+      return taking;
+    }));
   }
 
   /** Asks every reachable node. Resolves when each of `keys` has an answer, all nodes have replied, or the time is over. */
@@ -110,8 +111,18 @@ export class CutTaker {
     );
   }
 
+  async #retryTaking(): Promise<TakenCut> {
+    for (let attempt = 1; ; attempt += 1) {
+      const result = await this.#attempt();
+      if (typeof result !== 'string') return result;
+      if (attempt === attemptsMax) throw new LogLogError('UNAVAILABLE', result);
+      const delayMs = retryMsMin * 2 ** (attempt - 1);
+      await new Promise<void>((resolve) => this.#parts.clock.after(delayMs, resolve));
+    }
+  }
+
   /** Returns the reason if it fails. */
-  async #attempt(signal: AbortSignal): Promise<TakenCut | string> {
+  async #attempt(): Promise<TakenCut | string> {
     const { clock, catalogue } = this.#parts;
     const { keys } = this;
     const startMs = clock.monotonicMs();
@@ -124,7 +135,7 @@ export class CutTaker {
     const unconfirmed = namesMissingFrom(ends, catalogue.local);
     if (unconfirmed !== '')
       return `the leaders of these logs did not confirm in time: ${unconfirmed}`;
-    return this.#describe(ends, await catalogue.current(signal)) ?? 'the list of logs has changed';
+    return this.#describe(ends, await catalogue.current()) ?? 'the list of logs has changed';
   }
 
   /** Undefined unless `catalogue` is the one at the end of the default log, and each of its logs has an end. */

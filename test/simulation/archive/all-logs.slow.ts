@@ -52,6 +52,25 @@ t.test('the objects of a deleted log do not stand in for a new log of its name',
   t.match(logs.warnings, [/has lost the newest objects of a; a restore uses the older cut/]);
 });
 
+t.test('the cut reveals the loss of the newest objects, and its own damage is found', async (t) => {
+  const logs = await ArchivedLogs.start();
+  const { site } = logs;
+  const old = [...logs.storeOf('a').objects.keys()];
+  await site.append('a', 'newest');
+  await site.pass(3000);
+  site.crash('n1');
+  const newest = [...logs.storeOf('a').objects.keys()].filter((name) => !old.includes(name));
+  const putBack = logs.removeObjects('a', newest);
+  t.match(await logs.verify(), { ...intact, a: /but the newest cut needs it up to/ });
+  putBack();
+  const { objects } = logs.storeOf();
+  for (const name of objects.keys())
+    if (name.includes('/cut/')) objects.set(name, Buffer.from('x'));
+  t.match(await logs.verify(), { ...intact, default: /cut\/.* add --until end/ });
+  await t.rejects(logs.restore(new MemoryDisk()), /add --until end/);
+  t.same(await logs.restore(new MemoryDisk(), { upTo: 'end' }), []);
+});
+
 t.test('after a restore, either lineage of a named log may be the one that is gone', async (t) => {
   const logs = await ArchivedLogs.start();
   const { site } = logs;

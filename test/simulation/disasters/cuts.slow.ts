@@ -137,8 +137,9 @@ t.test('cuts succeed under load, and delay writes by about a round trip', async 
   chains.slowestMs = 0;
   await site.pass(300);
   const usualMs = chains.slowestMs;
+  const cut = () => site.cluster.node('n1').service.takeCut({}, never);
   for (let i = 0; i < 10; i += 1)
-    await site.run(site.cluster.node('n1').service.takeCut({}, never));
+    await site.run(Promise.all([cut(), site.cluster.sleep(5).then(cut)]));
   isLoading = false;
   await site.run(loading);
   await chains.pause();
