@@ -9,6 +9,7 @@ import { checkEntries } from '../../proto/entries.js';
 import { assert } from '../../proto/errors.js';
 import { entryLengthBytes, tokenBytesMax } from '../../proto/limits.js';
 import { ownedCopy } from '../../proto/owned-bytes.js';
+import { isConsumerCursor, isProtected } from '../../proto/protective-cursors.js';
 import type { MembershipAt, TermStart } from '../raft/types.js';
 import { AppendKeys } from './append-keys.js';
 import type { ArchiveState } from './archive-state.js';
@@ -250,6 +251,33 @@ export class LogState {
   clone(): LogState {
     const { producers, keys } = this.#fields;
     return new LogState({ ...this.#fields, producers: producers.clone(), keys: keys.clone() });
+  }
+
+  /**
+   * A state at an earlier place, from which the batches since lead back to the cursors of the machines, the terms and the
+   * memberships of this one. Fields that a batch replaces as a whole keep their present value.
+   */
+  rewoundTo({ offset, chain, timeMs }: Omit<Place, 'term'>, producers: Producers): LogState {
+    const terms = this.terms.filter(({ startOffset }) => startOffset < offset);
+    const cursors = [...this.cursors]
+      .filter(([name]) => !isConsumerCursor(name))
+      .map(([name, at]) => [name, isProtected(name) ? Math.min(at, offset) : at] as const);
+    return new LogState({
+      ...this.#fields,
+      endOffset: offset,
+      endChain: chain,
+      lastTerm: terms.at(-1)?.term ?? 0,
+      lastTimeMs: timeMs,
+      dataEnd: Math.min(this.dataEnd, offset),
+      terms,
+      memberships: this.memberships.filter(({ end }) => end <= offset),
+      role: null,
+      catalogue: [],
+      cursors: new Map(cursors),
+      holds: new Map(),
+      producers,
+      keys: new AppendKeys(),
+    });
   }
 
   /** Serializes the state as a base, without the terms of trimmed batches, which are never compared again. */

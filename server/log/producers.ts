@@ -173,6 +173,23 @@ export class Producers {
     return epoch < producer.epoch || sequence <= lastSequence(producer.recent);
   }
 
+  /**
+   * The smallest table to which a past range of the log can be applied, given the first batch of each producer in that range.
+   * It is a subset of the table of that time, so it evicts no producer that the range still needs. Undefined if this table
+   * cannot tell whether one of them had a name.
+   */
+  before(firstBatches: readonly BatchHeader[]): Producers | undefined {
+    const earlier = new Producers();
+    for (const { kind, producer: id, epoch, timeMs } of firstBatches) {
+      if (kind === 'open') continue;
+      if (this.find(id) === undefined && this.#named.size >= producerNamesMax) return undefined;
+      const isNamed = this.#named.has(id);
+      const producer = { session: 0, epoch, isNamed, timeMs, last: null, recent: [] };
+      (isNamed ? earlier.#named : earlier.#unnamed).set(id, producer);
+    }
+    return earlier;
+  }
+
   clone(): Producers {
     return new Producers(this.#named, this.#unnamed);
   }

@@ -96,6 +96,21 @@ export async function recover(options: RecoveryOptions, start: Place): Promise<R
   return recovered;
 }
 
+type ScanOptions = SegmentFormat & Pick<RecoveryOptions, 'disk' | 'directory' | 'onBatch'>;
+
+/** Verifies consecutive segments except the last one, also if a checkpoint follows them. Throws as `recover`. */
+export async function verifySealed(
+  files: Omit<ScanOptions, 'onBatch'>,
+  bases: readonly number[],
+): Promise<void> {
+  const options = { ...files, onBatch: () => undefined };
+  let place: Place | undefined;
+  for (const [i, baseOffset] of bases.entries()) {
+    const nextBase = bases[i + 1];
+    if (nextBase !== undefined) place = await scanSealed(options, baseOffset, nextBase, place);
+  }
+}
+
 async function finishTruncation(options: RecoveryOptions, start: Place): Promise<void> {
   const { disk, directory, clusterId, record } = options;
   const { pending } = record;
@@ -142,16 +157,16 @@ async function dropUnfinishedSegment(
  * so no crash explains damage in it.
  */
 async function scanSealed(
-  options: RecoveryOptions,
+  options: ScanOptions,
   baseOffset: number,
   nextBase: number,
-  from: Place,
+  from: Place | undefined,
 ): Promise<Place> {
   const { disk, directory, segmentBytesMax, onBatch } = options;
   const { file, window } = await openWindow(disk, directory, baseOffset);
   try {
-    await startOf(options, window, nextBase, from);
-    const { place, damage } = await scanBatches(window, segmentBytesMax, from, (batch) =>
+    const start = await startOf(options, window, nextBase, from);
+    const { place, damage } = await scanBatches(window, segmentBytesMax, from ?? start, (batch) =>
       onBatch(batch.header(), batch.body()),
     );
     if (damage === undefined && place.offset === nextBase) return place;
@@ -229,10 +244,10 @@ function checkDurableEnd(
 
 /** The place before the segment's first batch, from its header. It must agree with `from`. */
 async function startOf(
-  options: RecoveryOptions,
+  options: SegmentFormat,
   window: SegmentWindow,
   nextBase: number | undefined,
-  from: Place,
+  from: Place | undefined,
 ): Promise<Place> {
   const { baseOffset } = window;
   const decoded = await readSegmentHeader(window);
@@ -242,7 +257,8 @@ async function startOf(
   const wrong = misplacement(decoded.header, baseOffset);
   if (wrong !== undefined) throw await headerCorruption(window, nextBase, wrong);
   const { chain, term } = decoded.header;
-  if (from.offset > baseOffset) return { offset: baseOffset, chain, term, timeMs: 0 };
+  if (from === undefined || from.offset > baseOffset)
+    return { offset: baseOffset, chain, term, timeMs: 0 };
   if (chain !== from.chain || term !== from.term) {
     throw await headerCorruption(window, nextBase, 'the segment does not continue the hash chain');
   }

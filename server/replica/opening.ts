@@ -8,10 +8,13 @@ import type { Clock } from '../../common/clock.js';
 import { withKind } from '../../common/logger.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { RepairCounters } from '../../proto/node-status.js';
+import { rolesPeerVersion } from '../../proto/versions.js';
 import type { Disk } from '../disk/disk.js';
 import type { Directory } from '../identity/directory.js';
 import { salvageAdvice } from '../identity/directory.js';
+import { firstVersionOf } from '../identity/identity.js';
 import type { LogSettings } from '../settings/log-settings.js';
+import { refusedUpgrade, verifyCopiedRange } from '../log/copied-range.js';
 import { Corruption } from '../log/corruption.js';
 import type { PeerLinks } from '../peers/peer-links.js';
 import type { PeerMessage } from '../peers/peer-messages.js';
@@ -49,9 +52,12 @@ export interface OpenedStore {
 
 /** Throws DATA_CORRUPT in a cluster of one node, FORMAT_UNKNOWN and DISK_FAILED. */
 export async function openStore(parts: OpeningParts): Promise<OpenedStore> {
+  const opening = new Opening(parts);
   try {
-    return await new Opening(parts).run();
+    return await opening.run();
   } catch (error) {
+    if (error instanceof Corruption && error === opening.obstacleToUpgrade)
+      throw refusedUpgrade(parts.settings, error);
     const isCorrupt = error instanceof LogLogError && error.code === 'DATA_CORRUPT';
     if (!isCorrupt || parts.members.ids.length > 1) throw error;
     const { directory, name } = parts.settings;
@@ -98,6 +104,8 @@ export function warnOfNonMembers(
 }
 
 class Opening {
+  /** The last corruption that only the check before an upgrade has found. */
+  obstacleToUpgrade: Corruption | undefined;
   readonly #parts: OpeningParts;
   #isListening = false;
   /** Whether a leader has sent a message since the last attempt. */
@@ -131,9 +139,28 @@ class Opening {
     const onMembership = (membership: Membership) => members.follow(() => membership);
     const parts = { disk, clock, donor: donors, onRepaired, onMembership };
     try {
-      return await Store.open(parts, settings.directory, this.#options());
+      const store = await Store.open(parts, settings.directory, this.#options());
+      await this.#checkBeforeUpgrade(store);
+      return store;
     } catch (error) {
       if (error instanceof Corruption) return error;
+      throw error;
+    }
+  }
+
+  /**
+   * The first leader raises the version, after which no earlier release opens the data, and only then are the machines copied.
+   * So a node does not vote until it could make that copy. Closes the log if it throws.
+   */
+  async #checkBeforeUpgrade(store: Store): Promise<void> {
+    const { settings, directory } = this.#parts;
+    const version = store.tip.memberships.at(-1)?.version ?? firstVersionOf(directory.identity);
+    if (settings.name !== undefined || version >= rolesPeerVersion) return;
+    try {
+      this.obstacleToUpgrade = await verifyCopiedRange(store, settings.logger);
+      if (this.obstacleToUpgrade !== undefined) throw this.obstacleToUpgrade;
+    } catch (error) {
+      await store.log.close();
       throw error;
     }
   }

@@ -10,8 +10,8 @@ import type { Clock } from '../../../common/clock.js';
 import type { Logger } from '../../../common/logger.js';
 import { namedLogArchive } from '../../../common/parse/archive-url.js';
 import { formatSize } from '../../../common/wording.js';
-import { LogLogError } from '../../../proto/errors.js';
-import { isProtected, placeholderCursors, tombstoneOf } from '../../../proto/protective-cursors.js';
+import { asLogLogError, LogLogError } from '../../../proto/errors.js';
+import { isProtected } from '../../../proto/protective-cursors.js';
 import { rolesPeerVersion } from '../../../proto/versions.js';
 import type { Disk } from '../../disk/disk.js';
 import { DiskError } from '../../disk/disk.js';
@@ -20,11 +20,16 @@ import { ballastName, removeFiller } from '../../disk/reserve-file.js';
 import { reservedBytes } from '../../disk/reserved-space.js';
 import { drawNumber } from '../../identity/directory.js';
 import { HardState } from '../../identity/hard-state.js';
-import { saveIdentity } from '../../identity/identity.js';
-import { labelFileName } from '../../identity/replica-label.js';
+import { loadIdentity, saveIdentity } from '../../identity/identity.js';
+import { labelFileName, replicasIn } from '../../identity/replica-label.js';
 import { archiveBody } from '../../log/archive-state.js';
 import { digestOfBase, saveBase } from '../../log/base.js';
-import type { Cursors } from '../../log/cursors.js';
+import {
+  copyStartOf,
+  placeholdersFor,
+  refusedUpgrade,
+  verifyCopiedRange,
+} from '../../log/copied-range.js';
 import { cursorBody } from '../../log/cursors.js';
 import { batchesOf } from '../../log/recent.js';
 import { hasLeavingMachines, isSeparating, roleBody } from '../../log/role.js';
@@ -39,6 +44,7 @@ import type { Replica } from '../../replica/replica.js';
 import type { Store } from '../../replica/store.js';
 import type { LogSettings } from '../../settings/log-settings.js';
 import { archiveOff } from '../../settings/options.js';
+import { baseOfCopy } from './copy-base.js';
 
 const pageBytes = 4 * 2 ** 20;
 /** Besides the copy's own: two for the default log, which begins a segment first, and the two that machines leave free. */
@@ -72,7 +78,11 @@ export async function writeMachineLog(
     // The part would occupy space that the other logs need.
     if (error instanceof LogLogError && error.code === 'RESOURCE_EXHAUSTED')
       await removeAttempt(disk, directory);
-    throw error;
+    if (!(error instanceof LogLogError) || error.code !== 'DATA_CORRUPT') throw error;
+    const message =
+      `cannot copy the streams, keys, jobs and state machines from ${segmentsIn(store.files.directory)}: ${error.message}; ` +
+      "stop the node, and replace that segment with its copy in a backup, or restore the backup with 'loglog restore'";
+    throw new LogLogError('DATA_CORRUPT', message, { cause: error });
   }
 }
 
@@ -122,6 +132,33 @@ export async function awaitSpaceForCopy(
   await removeFiller(disk, store.files.directory, ballastName);
 }
 
+/**
+ * Throws DATA_CORRUPT if a single node is about to upgrade, and could not copy the machines of a named log. In a cluster, the
+ * copy repairs what it reads, and the other nodes would upgrade without this one. opening.ts verifies the default log.
+ */
+export async function checkNamedLogs(
+  environment: Pick<LineageEnvironment, 'disk' | 'clock'>,
+  defaultLog: Replica,
+  logger: Logger,
+): Promise<void> {
+  const { store, driver, members } = defaultLog.control;
+  if (driver.membership.version >= rolesPeerVersion || members.votersCount > 1) return;
+  const { disk } = environment;
+  for (const { directory, label } of await replicasIn(disk, store.files.directory)) {
+    // A shard keeps its machines.
+    if (label?.record?.state !== 'ready' || label.record.owner === 'streams') continue;
+    const log = await loadIdentity(disk, directory)
+      .then((identity) => identity && OfflineLog.open(environment, directory, identity))
+      .catch((error: unknown) => {
+        // The earlier release cannot open this replica either, and the node reports it.
+        if (asLogLogError(error).code !== 'DATA_CORRUPT') throw error;
+      });
+    if (log === undefined) continue;
+    const found = await verifyCopiedRange(log.store, logger).finally(() => log.close());
+    if (found !== undefined) throw refusedUpgrade({ directory, name: label.name }, found);
+  }
+}
+
 async function shortageOf(
   disk: Disk,
   store: Store,
@@ -129,7 +166,8 @@ async function shortageOf(
   extraBytes = 0,
 ): Promise<DiskError | undefined> {
   const { directory, format } = store.files;
-  const neededBytes = end - startOf(store) + 2 * reservedBytes(format.segmentBytesMax) + extraBytes;
+  const neededBytes =
+    end - copyStartOf(store) + 2 * reservedBytes(format.segmentBytesMax) + extraBytes;
   const freeBytes = await disk.freeBytes(directory);
   if (freeBytes >= neededBytes) return undefined;
   // Rounded up, so that freeing this much suffices.
@@ -137,22 +175,6 @@ async function shortageOf(
   return new DiskError(
     'ENOSPC',
     `streams, keys, jobs and state machines must be copied to a log of their own; ${sizes}`,
-  );
-}
-
-/** The segment that has the lowest cursor of a machine, or the oldest pack of tiered streams that is still local. */
-function startOf({ log, tip }: Store): number {
-  const end = tip.role?.holds === 'entries' ? tip.role.recordsEnd - 1 : tip.endOffset;
-  const held = [...tip.cursors].flatMap(([name, offset]) => (isProtected(name) ? offset : []));
-  if (placeholdersFor(tip.cursors).length > 0) held.push(tip.firstOffset);
-  const lowest = Math.min(end, ...held);
-  return log.segments.findLast((start) => start <= lowest) ?? log.firstOffset;
-}
-
-/** Removing its cursor does not retire a built-in machine: its next replica may need any record that the log still has. */
-function placeholdersFor(cursors: Cursors): string[] {
-  return [...placeholderCursors].flatMap(([name, placeholder]) =>
-    cursors.has(tombstoneOf(name)) && !cursors.has(name) ? placeholder : [],
   );
 }
 
@@ -188,11 +210,11 @@ async function copy(
   end: number,
   signal: AbortSignal,
 ): Promise<void> {
-  const { store, history, trimmer } = control;
+  const { store, history } = control;
   const { archive, cursors: saved, firstOffset } = store.committed;
   const placeholders = placeholdersFor(saved);
   const cursors = new Map([...saved, ...placeholders.map((name) => [name, firstOffset] as const)]);
-  const start = startOf(store);
+  const start = copyStartOf(store);
   // Older packs are only in the source's archive, and so is the start of a machine that a read-only client has created. The new
   // log copies them from there, as a restored one does.
   const isEvicted = ([name, offset]: readonly [string, number]): boolean =>
@@ -202,7 +224,7 @@ async function copy(
   for (const name of placeholders)
     batches.push(['cursor', cursorBody(name, keepsArchive ? firstOffset : start)]);
   if (start > 0) {
-    const parts = (await trimmer.baseAt(start))?.parts ?? [await history.base(start)];
+    const parts = await baseOfCopy(environment.clock, control, { start, end }, signal);
     await saveBase(environment.disk, directory, { offset: start, parts });
     if (!keepsArchive)
       batches.push(['trim', trimBody({ offset: start, digest: digestOfBase(parts) })]);

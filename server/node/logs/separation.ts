@@ -10,6 +10,9 @@
  * | 4    | the new log's leader | replicates it (mover.ts); once its voters have it, it is `ready`, and is served |
  * | 5    | the log's leader     | when the archive has the new log too, drops the cursors                         |
  *
+ * Step 3 needs no segment before that cursor (copy-base.ts). Each node verifies the others before the version is raised
+ * (log/copied-range.ts).
+ *
  * Until step 4 is complete, no machine writes to the new log, so steps 2 to 4 can start over on another node. A named log
  * that has only machines keeps them, and skips all steps.
  */
@@ -22,6 +25,7 @@ import { coversGap } from '../../../proto/space.js';
 import { rolesPeerVersion } from '../../../proto/versions.js';
 import { findByName, isSettled } from '../../log/catalogue.js';
 import { findEntryIn, lastEntryEndIn } from '../../log/old-records.js';
+import type { LogPage } from '../../log/recent.js';
 import { batchesOf } from '../../log/recent.js';
 import type { EntriesRole } from '../../log/role.js';
 import { hasLeavingMachines } from '../../log/role.js';
@@ -129,13 +133,12 @@ export class Separation {
    * the result is where the search has ended. This node still leads when the call resolves.
    */
   async #findEntry(term: number, start: number, end: number): Promise<number> {
-    const { store, history } = this.#log.replica.control;
+    const { store } = this.#log.replica.control;
     const { space } = store.committed;
     let offset = space !== null && coversGap(space, start, start) ? space.to : start;
     while (offset < Math.min(end, store.readableOffset)) {
-      const page = await history.read(offset, pageBytes, store.readableOffset);
-      await new Promise<void>((resolve) => this.#parts.clock.soon(resolve));
-      this.#checkLeading(term);
+      const page = await this.#read(term, offset, store.readableOffset);
+      if (page === undefined) return offset;
       const found = findEntryIn(page.bytes, store.tip.cursors);
       if (found !== undefined) return found;
       logPages.release(page.bytes);
@@ -146,20 +149,38 @@ export class Separation {
 
   /** Returns the end of the last entry in a range of the local log. It reads the segments from the last one back. */
   async #findLastEntry(term: number, start: number, end: number): Promise<number | undefined> {
-    const { store, history } = this.#log.replica.control;
+    const { store } = this.#log.replica.control;
     const bounds = [start, ...store.log.segments.filter((base) => base > start && base < end), end];
     let found: number | undefined;
     for (let at = bounds.length - 1; at > 0 && found === undefined; at -= 1) {
       const [from = end, to = end] = bounds.slice(at - 1);
       for (let offset = from; offset < to;) {
-        const page = await history.read(offset, pageBytes, to);
-        await new Promise<void>((resolve) => this.#parts.clock.soon(resolve));
-        this.#checkLeading(term);
+        const page = await this.#read(term, offset, to);
+        if (page === undefined) return to;
         found = lastEntryEndIn(batchesOf(page)) ?? found;
         offset = page.next;
       }
     }
     return found;
+  }
+
+  /** Undefined if no node has an intact copy. The searches then assume an entry, so that nothing of the application is given up. */
+  async #read(term: number, offset: number, below: number): Promise<LogPage | undefined> {
+    const { replica, logger } = this.#log;
+    const page = await replica.control.history
+      .read(offset, pageBytes, below)
+      .catch((error: unknown) => {
+        const { code, message: reason } = asLogLogError(error);
+        if (code !== 'DATA_CORRUPT') throw error;
+        logger.warn(
+          { reason },
+          'a part of the log is damaged; the migration assumes that it has entries',
+        );
+        return undefined;
+      });
+    await new Promise<void>((resolve) => this.#parts.clock.soon(resolve));
+    this.#checkLeading(term);
+    return page;
   }
 
   #checkLeading(term: number): void {

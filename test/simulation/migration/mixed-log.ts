@@ -12,6 +12,7 @@ import { HardState } from '../../../server/identity/hard-state.js';
 import { loadIdentity } from '../../../server/identity/identity.js';
 import { cursorBody } from '../../../server/log/cursors.js';
 import type { LogState } from '../../../server/log/log-state.js';
+import { producerIdOf } from '../../../server/log/producers.js';
 import { OfflineLog } from '../../../server/offline/offline-log.js';
 import { ownProposal } from '../../../server/replica/proposal.js';
 import type { SimulatedCluster } from '../../../testing/simulated-cluster.js';
@@ -31,8 +32,11 @@ export class MixedLog {
   readonly entries: string[] = [];
   /** By machine, what `ledger` has recorded. */
   readonly lines = new Map<string, string[]>();
+  /** Set it to leave a checkpoint at the end, as a clean stop does. A start then reads only the last segment. */
+  isCheckpointed = false;
   readonly #batches: Batch[] = [];
   readonly #state: LogState;
+  #session: { readonly epoch: number; sequence: number } | undefined;
 
   private constructor(state: LogState) {
     this.#state = state;
@@ -58,6 +62,7 @@ export class MixedLog {
       }
       await log.start();
       await log.append(mixed.#batches);
+      if (mixed.isCheckpointed) log.store.commit(mixed.end);
       await log.close();
       const hardState = await HardState.open(disk, directory);
       if (hardState.term === 0) await hardState.save(1, null, hardState.admitted);
@@ -74,6 +79,12 @@ export class MixedLog {
 
   get point(): { end: number; chain: string } {
     return { end: this.end, chain: this.#state.endChain };
+  }
+
+  /** All further data batches belong to this producer. */
+  openProducer(): void {
+    this.#session = { epoch: this.end, sequence: 0 };
+    this.#add('open', Buffer.alloc(0));
   }
 
   entry(text: string, bytes = 0): void {
@@ -117,7 +128,13 @@ export class MixedLog {
   #add(kind: BatchKind, body: Buffer): void {
     const { endOffset: offset, endChain, lastTerm, lastTimeMs } = this.#state;
     const place = { offset, term: Math.max(1, lastTerm), timeMs: lastTimeMs + 1 };
-    const batch = buildBatch({ ...ownProposal(kind, body), ...place }, body, endChain);
+    const own = kind === 'data' || kind === 'open' ? this.#session : undefined;
+    const origin = own && {
+      producer: producerIdOf({ session: 1 }),
+      epoch: own.epoch,
+      sequence: (own.sequence += 1),
+    };
+    const batch = buildBatch({ ...ownProposal(kind, body), ...origin, ...place }, body, endChain);
     this.#state.apply(batch.header, body);
     this.#batches.push(batch);
   }
