@@ -119,7 +119,10 @@ function create(change: ChangeOf<'create'>, context: ChangeContext): LogRecord[]
     // In a restored catalogue, the log may have become ready and received entries since.
     const isEmpty =
       existing.state === 'creating' && existing.epoch === epoch && !isMachineLog(name);
-    if (!isEmpty || Math.abs(nowMs - existing.changedMs) < creationMsMax) {
+    const isStalled =
+      Math.abs(nowMs - existing.changedMs) >= creationMsMax ||
+      (nodes === undefined && hasLostNode(existing, context));
+    if (!isEmpty || !isStalled) {
       checkSameOptions(change, existing);
       return [];
     }
@@ -148,6 +151,23 @@ function create(change: ChangeOf<'create'>, context: ChangeContext): LogRecord[]
     ...unstamped,
   };
   return existing === undefined ? [record] : [{ ...existing, state: 'deleted' }, record];
+}
+
+/**
+ * Whether a creation waits for a node that another placement would avoid. The first holder is the only voter at first, so no
+ * other node can continue its work. The leader waits for any other node that could be replaced (mover.ts).
+ */
+function hasLostNode(
+  { key, holders, target }: LogRecord,
+  { reports, nodes }: ChangeContext,
+): boolean {
+  const reachable = nodes.flatMap(({ id, reachable: isUp }) => (isUp ? id : []));
+  const lost = holders.filter((id) => !reachable.includes(id));
+  if (lost.length === 0) return false;
+  return (
+    reachable.length >= target.length ||
+    (lost[0] === holders[0] && reports.leaderOf(key) === undefined)
+  );
 }
 
 /** A shard is a part of the streams of the default log. */
