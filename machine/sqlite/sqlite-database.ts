@@ -20,7 +20,7 @@ export interface SqliteStatement {
   get(...values: unknown[]): unknown;
   /** Returns all rows. */
   all(...values: unknown[]): unknown[];
-  /** Returns the rows one at a time. */
+  /** Returns the rows one at a time. If a command arrives meanwhile, the remaining rows are first read into memory. */
   iterate(...values: unknown[]): Iterable<unknown>;
 }
 

@@ -9,6 +9,7 @@ import type { CommandGroups } from '../store/state-store.js';
 import type { SqliteConstructor, SqliteDatabase } from './sqlite-database.js';
 import { interceptCalls, localFailureOf } from './sqlite-database.js';
 import { needsOwnTransaction, prepareSavepoint, schemaAllowsGroups } from './sqlite-groups.js';
+import { OpenIterators } from './sqlite-iterators.js';
 
 interface TransactionParts {
   readonly Database: SqliteConstructor;
@@ -23,6 +24,7 @@ interface TransactionParts {
 }
 
 export class SqliteTransactions implements CommandGroups {
+  readonly iterators: OpenIterators = new OpenIterators(() => this.#isInTransaction);
   readonly #parts: TransactionParts;
   /** True from `begin` until `commit` or `rollBack`. */
   #isInTransaction = false;
@@ -57,6 +59,7 @@ export class SqliteTransactions implements CommandGroups {
     };
     if ('createTagStore' in database)
       interceptCalls(database, noteTagStore, { createTagStore: {} });
+    this.iterators.watch(database);
   }
 
   /** Begins a transaction and runs `change` in it. The transaction stays open unless `change` fails. */
@@ -118,6 +121,7 @@ export class SqliteTransactions implements CommandGroups {
   }
 
   begin(): void {
+    this.iterators.detachQueries();
     this.#mayHaveEnded = false;
     this.#mayBeRolledBack = false;
     try {
