@@ -187,11 +187,11 @@ export function randomStep(
       return json && Class && run(Class.fromJSON(worker, json, id), ...rest);
     });
   const failure = (): Error => Object.assign(new Error(`failure ${number}`), { stack: 'stack' });
-  // Redis would drain the job of a scheduler, and so end it. It also releases several parents in another order.
+  // Redis releases several parents in another order.
   const parents = Object.entries(listing).flatMap(([other, ids]) =>
     other === name ? [] : ids['waiting-children'],
   );
-  const canDrain = parents.length < 2 && !states.waiting?.some((id) => id.startsWith('repeat:'));
+  const canDrain = parents.length < 2;
   // Redis never removes the last job of a scheduler that has ended.
   const lastJobs = [...(states.completed ?? []), ...(states.failed ?? [])].filter((id) =>
     latest.has(id),

@@ -10,6 +10,7 @@ import { jobData, priority } from './new-job.js';
 import { queueOperation } from './queue-operation.js';
 import type { Queue } from './queue.js';
 import { Refusal } from '../../core/refusal.js';
+import { sixthVersion } from '../../core/versions.js';
 
 const finishedState = oneOf('completed', 'failed');
 
@@ -91,10 +92,11 @@ export const promoteOne = queueOperation({ id: name }, (queue, { id }) => {
   promote(queue, job);
 });
 
-/** BullMQ's bulk operations ignore priorities. */
+/** Earlier versions ignore the priority, as the bulk operations of BullMQ 6.9.0 did. */
 function moveToWaiting(queue: Queue, job: Job): void {
   queue.emit('waiting', 'jobId', job.id, 'prev', job.state);
-  queue.place(job, 'waiting');
+  if (queue.transaction.version >= sixthVersion) queue.enqueue(job);
+  else queue.place(job, 'waiting');
   queue.transaction.spend();
 }
 

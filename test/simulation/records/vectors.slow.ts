@@ -262,6 +262,53 @@ t.test('the vector of a renewal keeps the value until the new expiry', async (t)
   t.same(values, ['1', '1', '1', undefined]);
 });
 
+/** Retries a finished job that has a priority, and promotes another. */
+function stepsOfVersion6(): { timeMs: number; term: number; command: string }[] {
+  const [timeMs, queue] = [1_700_000_000_000, 'bull:a'];
+  const job = { queue, name: 'n', data: '{}', options: '{}', timestamp: timeMs, priority: 100 };
+  const ending = { state: 'completed', returnValue: '1', keep: {} };
+  const calls = [
+    [
+      'add',
+      {
+        jobs: [
+          { ...job, id: 'retried' },
+          { ...job, id: 'promoted', delay: 1e6 },
+        ],
+        nowMs: timeMs,
+      },
+    ],
+    ['claim', { queue, worker: { token: 't', lockMs: 1000 }, nowMs: timeMs }],
+    ['finish', { queue, id: 'retried', token: 't', nowMs: timeMs, ...ending }],
+    ['retryAllFinished', { queue, state: 'completed', beforeMs: timeMs }],
+    ['promoteAll', { queue }],
+    ['add', { jobs: [{ ...job, id: 'urgent', priority: 1 }], nowMs: timeMs }],
+  ];
+  return [{ timeMs, term: 1, command: JSON.stringify({ session: 's', sequence: 1, calls }) }];
+}
+
+t.test(
+  'from version 6 on, jobs keep their priority when all are retried or promoted',
+  async (t) => {
+    for (const [version, first] of [
+      [5, 'retried'],
+      [6, 'urgent'],
+    ] as const) {
+      const store = await KeyValueStore.open(null);
+      const { timeMs, command } = stepsOfVersion6()[0] ?? assert.fail();
+      const claim = [
+        'claim',
+        { queue: 'bull:a', worker: { token: 'u', lockMs: 1000 }, nowMs: timeMs },
+      ];
+      const apply = (text: string) =>
+        store.transact(() => applyCommand(store, Buffer.from(text), timeMs, version, 1)).outcomes;
+      apply(command);
+      const claimed = apply(JSON.stringify({ session: 's', sequence: 2, calls: [claim] }));
+      t.match(JSON.stringify(claimed), `"id":"${first}"`);
+    }
+  },
+);
+
 for (const [version, release, own] of [
   [2, '0.8.0', [{ name: 'version 2', steps: stepsOfVersion2() }]],
   [
@@ -288,6 +335,15 @@ for (const [version, release, own] of [
       { name: 'version 4', steps: stepsOfVersion4() },
       { name: 'version 5', steps: stepsOfVersion5() },
       { name: 'renewal', steps: stepsOfRenewal() },
+    ],
+  ],
+  [
+    6,
+    '0.14.0',
+    [
+      { name: 'version 5', steps: stepsOfVersion5() },
+      { name: 'renewal', steps: stepsOfRenewal() },
+      { name: 'version 6', steps: stepsOfVersion6() },
     ],
   ],
 ] as const) {

@@ -16,7 +16,7 @@ import { Pm2 } from '../../support/pm2-daemon.js';
 
 t.setTimeout(600_000);
 
-const { directory } = await installPacked(t, pm2Package, 'bullmq@6.9.0', ...expressStorePackages);
+const { directory } = await installPacked(t, pm2Package, 'bullmq@6.9.14', ...expressStorePackages);
 const [port = 0] = await freePorts(1);
 const limit = 20;
 
