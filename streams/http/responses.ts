@@ -163,6 +163,15 @@ export function positionHeaders({
   return headers;
 }
 
+/**
+ * The position as it was just before the stream was closed. A live read reports the closing after the last data instead of with
+ * it, because `textStream()` and `bodyStream()` of @durable-streams/client 0.2.7 drop a response that they have read ahead if it
+ * closes the stream.
+ */
+export function beforeClosing(end: ResolvedOffset): ResolvedOffset {
+  return end.stream.isClosed ? { ...end, stream: { ...end.stream, isClosed: false } } : end;
+}
+
 /** A cursor is the number of intervals since the first version of the protocol. */
 const cursorStartMs = Date.UTC(2024, 9, 9);
 const cursorIntervalMs = 20_000;

@@ -161,7 +161,7 @@ export class SseReader {
     this.#hasBegun = true;
     if (range.bytes.length < range.position - range.from) {
       this.#isLastEvent = isOver;
-      const control = this.#controlEvent(page, isOver, isFirst);
+      const control = this.#controlAfterData(page, isOver, isFirst);
       this.#rest = this.#eventPieces(range, new DataEncoder(page), control);
       return this.#advance();
     }
@@ -195,9 +195,11 @@ export class SseReader {
   #eventsOf(page: StreamPage, isOver: boolean, isFirst: boolean): Buffer {
     const known = isFirst ? undefined : eventsByCursor.get(page)?.get(this.#cursor);
     if (known !== undefined) return known;
-    const [fields, control] = [dataFields(page), this.#controlEvent(page, isOver, isFirst)];
+    const fields = dataFields(page);
     const events = Buffer.from(
-      fields === '' ? control : `event: data\n${fields}${idField(page)}${control}`,
+      fields === ''
+        ? this.#controlEvent(page, isOver, isFirst)
+        : `event: data\n${fields}${idField(page)}${this.#controlAfterData(page, isOver, isFirst)}`,
     );
     if (!isFirst)
       eventsByCursor.set(page, (eventsByCursor.get(page) ?? new Map()).set(this.#cursor, events));
@@ -214,6 +216,12 @@ export class SseReader {
   #releaseUnsent(): void {
     if (this.#unsent !== undefined) this.#context.memory.close(this.#unsent);
     this.#unsent = undefined;
+  }
+
+  /** The closing has an event of its own; see `beforeClosing`. */
+  #controlAfterData(page: StreamPage, isOver: boolean, isFirst: boolean): string {
+    const control = this.#controlEvent(page, false, isFirst);
+    return isOver ? control + this.#controlEvent(page, true, false) : control;
   }
 
   #controlEvent(

@@ -21,7 +21,7 @@ import type { FromEnd, ReadStart } from './read-query.js';
 import { parseReadQuery } from './read-query.js';
 import { header } from './request-headers.js';
 import type { Answer, Headers, Responder } from './responses.js';
-import { answerOf, isAbandoned, nextCursor, positionHeaders } from './responses.js';
+import { answerOf, beforeClosing, isAbandoned, nextCursor, positionHeaders } from './responses.js';
 import { finalIdSuffix, SseReader } from './sse.js';
 
 export interface ReadRequest {
@@ -190,7 +190,7 @@ async function longPoll(given: ReadRequest, requested: ReadStart): Promise<Answe
           status: 204,
           headers: { 'content-type': stream.contentType, ...rangeHeaders(page, isUpToDate) },
         }
-      : dataAnswer(given, anchorOf(requested), page, {
+      : dataAnswer(given, anchorOf(requested), beforeClosing(page), {
           from: pageStart(page),
           body: () => catchUpBody(service, given.access.path, rangeOf(memory, page)),
           isUpToDate,

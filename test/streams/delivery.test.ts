@@ -78,7 +78,7 @@ t.test('a reader resumes after any event with Last-Event-ID', async (t) => {
     ['a', 'b', 'c'].map((letter) => letter.repeat(40_000)),
   );
   const events = await allEvents(await follow('resume'));
-  t.equal(events.length, 6);
+  t.equal(events.length, 7);
   t.equal(events[1]?.retry, '1000');
   for (const [i, { id }] of events.slice(0, -1).entries()) {
     const rest = await allEvents(await follow('resume', id));
