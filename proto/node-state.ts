@@ -3,7 +3,7 @@
  * console and the client all derive their answers from `nodeState`.
  * docs/operations/monitoring.md#node-states shows the same table.
  */
-import type { NodeStatus } from './node-status.js';
+import type { Impairment, NodeStatus } from './node-status.js';
 
 /**
  * What a node can still do under each condition. Clients avoid a node at once, because that is cheap. Readiness ends only
@@ -48,7 +48,24 @@ export type StateFields = Pick<
   | 'fault'
   | 'stalled'
   | 'slowDisk'
+  | 'resources'
 >;
+
+const cpuWaitPercentMax = 50;
+
+/** Describes the lack of CPU time, if the node has waited for it most of the time. */
+export function cpuShortageOf({ resources }: Pick<NodeStatus, 'resources'>): string | undefined {
+  const { cpuWaitPercent = 0 } = resources ?? {};
+  if (cpuWaitPercent <= cpuWaitPercentMax) return undefined;
+  return `the process waits for a CPU ${cpuWaitPercent}% of the time; raise its CPU limit, or reduce the load on its host`;
+}
+
+/** A node without CPU time is late for everything, which its own checks take for a slow disk or link. */
+export function withCause(symptom: Impairment, status: Pick<NodeStatus, 'resources'>): Impairment {
+  const isDelay = symptom.kind === 'disk' || symptom.kind === 'behind';
+  const reason = isDelay ? cpuShortageOf(status) : undefined;
+  return reason === undefined ? symptom : { kind: 'cpu', reason };
+}
 
 export function nodeState(status: StateFields): NodeState {
   const conditions = conditionsOf(status);
@@ -64,8 +81,10 @@ export function nodeState(status: StateFields): NodeState {
 function conditionsOf(status: StateFields): Condition[] {
   const { leader, admitted, removed, joiningReplicas = 0, impairment, fault, stalled } = status;
   const conditions: Condition[] = [];
-  const add = (type: Condition['type'], name: string, reason: string): void =>
-    void conditions.push({ type, name, reason });
+  const add = (type: Condition['type'], name: string, reason: string): void => {
+    const cause = withCause({ kind: name, reason }, status);
+    conditions.push({ type, name: cause.kind, reason: cause.reason });
+  };
   // A missing leader becomes a fault when an election should have ended.
   const isElecting = impairment !== undefined && fault === undefined;
   const isLeaderless = leader.leader === undefined && !isElecting;

@@ -185,6 +185,8 @@ export interface NodeResources {
   readonly expiresWithCa?: boolean;
   /** True if the data directory is on the overlay file system of a container, instead of a volume. */
   readonly lacksVolume?: boolean;
+  /** The share of the last few seconds in which the node was ready to run but got no CPU, from 0 to 100. Only on Linux. */
+  readonly cpuWaitPercent?: number;
 }
 
 /** The state of the archive. Only the leader sets the optional fields. */

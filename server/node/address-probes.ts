@@ -21,7 +21,8 @@ const intervalRounds = { urgent: 3, other: 30 } as const;
 const paddingBytes = { usual: 2048, jumbo: 9216 } as const;
 const jumboInterval = 10;
 
-const silence = 'no response; the network may also drop large packets because of a wrong MTU';
+export const silence =
+  'no response; the network may also drop large packets because of a wrong MTU';
 
 const problemLengthMax = 200;
 

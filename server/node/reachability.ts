@@ -15,7 +15,7 @@ import type { NodeId } from '../raft/types.js';
 import type { Replica } from '../replica/replica.js';
 import type { LogSettings } from '../settings/log-settings.js';
 import type { ClientNetwork } from './address-probes.js';
-import { AddressProbes } from './address-probes.js';
+import { AddressProbes, silence } from './address-probes.js';
 
 /** A round of probes takes half an election timeout, and at least this long. */
 const roundMsMin = 500;
@@ -34,6 +34,7 @@ export interface ReachabilityParts {
   readonly namedLogs: () => readonly Replica[];
   readonly hasServices: () => boolean;
   readonly hostsStreams: () => boolean;
+  readonly cpuShortage: () => string | undefined;
   readonly onChange: () => void;
 }
 
@@ -44,6 +45,8 @@ export class Reachability {
   readonly #handoverDueRounds = new WeakMap<Replica, number>();
   #round = 0;
   #faultyRounds = 0;
+  /** As of the last round. */
+  #cpuShortage: string | undefined;
 
   constructor(parts: ReachabilityParts) {
     this.#parts = parts;
@@ -61,7 +64,13 @@ export class Reachability {
   }
 
   get report(): NonNullable<HostReport['probes']> {
-    return { results: this.#probes.results, required: this.#parts.hostsStreams() };
+    const { results } = this.#probes;
+    const cpuShortage = this.#cpuShortage;
+    return {
+      results,
+      required: this.#parts.hostsStreams(),
+      ...(cpuShortage !== undefined && { cpuShortage }),
+    };
   }
 
   /** Why the node is not ready. */
@@ -114,6 +123,7 @@ export class Reachability {
 
   #endRound(): void {
     this.#round += 1;
+    this.#cpuShortage = this.#parts.cpuShortage();
     const reason = this.#problem;
     this.#faultyRounds = reason === undefined ? 0 : this.#faultyRounds + 1;
     if (this.#faultyRounds === graceRounds)
@@ -210,6 +220,11 @@ export class Reachability {
     const problem = this.#result(from, to)?.problem;
     const address = this.#addressOf(to);
     if (problem === undefined || address === undefined) return undefined;
+    for (const id of problem === silence ? [to, from] : []) {
+      const shortage = this.#reportOf(id)?.cpuShortage;
+      if (shortage !== undefined)
+        return `${from} gets no response from ${to} in time, because ${id} lacks CPU time: ${shortage}`;
+    }
     const port = splitAddress(address)?.port;
     const remedy = `allow ${port === undefined ? 'its port' : `port ${port}`} in the firewall, or correct LOGLOG_ADVERTISE on ${to}`;
     return `${from} cannot reach the client address ${address} of ${to} (${problem}); ${remedy}`;

@@ -3,8 +3,10 @@ import { expiryOf } from '../../common/certificate-expiry.js';
 import type { Certificates } from '../../common/certificates.js';
 import type { LiveFiles } from '../../common/live-files.js';
 import type { Metrics } from '../../common/metrics.js';
+import { systemClock } from '../../common/system.js';
 import type { NodeResources } from '../../proto/node-status.js';
 import type { Volume } from '../../common/volume.js';
+import { CpuWait } from './cpu-wait.js';
 
 const refreshMs = 5000;
 
@@ -14,6 +16,7 @@ export class ResourceMonitor {
   readonly #commits = { count: 0, ms: 0 };
   readonly #syncs = { count: 0, ms: 0 };
   readonly #timer = setTimeout(() => void this.refresh(), refreshMs).unref();
+  readonly #cpuWait = new CpuWait(systemClock);
   #sampled: Partial<NodeResources> = {};
 
   constructor(volume: Volume, certificates: LiveFiles<Certificates> | undefined) {
@@ -23,7 +26,9 @@ export class ResourceMonitor {
 
   /** Never waits for the disk, which may hang. */
   get current(): NodeResources {
+    const cpuWaitPercent = this.#cpuWait.percent();
     return {
+      ...(cpuWaitPercent !== undefined && { cpuWaitPercent }),
       commits: this.#commits.count,
       commitMicros: Math.round(1000 * this.#commits.ms),
       syncs: this.#syncs.count,
@@ -65,6 +70,7 @@ export class ResourceMonitor {
   }
 
   async refresh(): Promise<void> {
+    this.#cpuWait.percent();
     const disk = await this.#volume.space().catch(() => undefined);
     this.#certificates?.refresh();
     const expiry = this.#certificates && expiryOf(this.#certificates.content);

@@ -16,6 +16,8 @@ export interface HostReport {
     readonly results: readonly AddressResult[];
     /** Whether the node cannot serve without the client address of the leader. */
     readonly required: boolean;
+    /** Set while the node lacks CPU time, which fails its own probes and those of its peers. */
+    readonly cpuShortage?: string;
   };
 }
 

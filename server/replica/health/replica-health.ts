@@ -16,7 +16,11 @@ export interface ReplicaHealth {
 }
 
 export function createHealth(
-  { settings, environment: { clock }, handlers: { isDiskFull, reportToPeers } }: ReplicaContext,
+  {
+    settings,
+    environment: { clock, processStatus },
+    handlers: { isDiskFull, reportToPeers },
+  }: ReplicaContext,
   { raft, driver, store, links, capacity, orderer, readers }: Consensus & WritePath & ReadPath,
 ): ReplicaHealth {
   const leaderWatch: LeaderWatch = new LeaderWatch({
@@ -37,6 +41,7 @@ export function createHealth(
     readers,
     isDiskFull,
     isLeaderLate,
+    processStatus,
   });
   const readiness = new Readiness(selfCheck, settings.electionTimeoutMs, isDiskFull);
   return { leaderWatch, selfCheck, readiness, peerSilence: new PeerSilence() };

@@ -6,7 +6,8 @@
  * the batches do. While the log grows, a follower therefore times a ReadIndex request until it can serve the offset in the
  * reply. Time is counted in Raft ticks, so a pause of the process is no impairment. Safety does not depend on any of this.
  */
-import type { Impairment } from '../../../proto/node-status.js';
+import { withCause } from '../../../proto/node-state.js';
+import type { Impairment, NodeStatus } from '../../../proto/node-status.js';
 import type { Raft } from '../../raft/raft.js';
 import type { LogSettings } from '../../settings/log-settings.js';
 import { electionTicks } from '../create-raft.js';
@@ -38,6 +39,7 @@ interface SelfCheckParts {
   readonly isDiskFull: () => boolean;
   /** Whether no quorum hears the leader promptly. The time of a probe then says nothing about this replica. */
   readonly isLeaderLate: () => boolean;
+  readonly processStatus: () => Pick<NodeStatus, 'resources'>;
 }
 
 interface Probe {
@@ -86,7 +88,8 @@ export class SelfCheck {
   get refusal(): string | undefined {
     if (!this.#isLasting || this.#isAlone || this.#parts.isDiskFull()) return undefined;
     const { impairment } = this;
-    return impairment?.kind === 'behind' ? undefined : impairment?.reason;
+    if (impairment === undefined || impairment.kind === 'behind') return undefined;
+    return withCause(impairment, this.#parts.processStatus()).reason;
   }
 
   /** Such a disk is never impaired for long, but may save each vote too late for its election. */
@@ -177,8 +180,9 @@ export class SelfCheck {
     if (name !== undefined && impairment?.kind === 'isolated') return;
     if (impairment !== undefined && (!this.#isLasting || this.#parts.isDiskFull())) return;
     this.#hasWarned = impairment !== undefined;
-    if (impairment === undefined) logger.info({}, 'this node is no longer impaired');
-    else logger.warn({ code: impairment.kind, reason: impairment.reason }, 'this node is impaired');
+    if (impairment === undefined) return logger.info({}, 'this node is no longer impaired');
+    const { kind: code, reason } = withCause(impairment, this.#parts.processStatus());
+    logger.warn({ code, reason }, 'this node is impaired');
   }
 }
 
