@@ -10,8 +10,6 @@ x-node: &node
     LOGLOG_PEERS: loglog1,loglog2,loglog3
     LOGLOG_SECRET: ${LOGLOG_SECRET:?generate one with 'loglog secret', and save it in the file .env beside this one, such as deploy/.env}
     LOGLOG_HTTP: '[::]:7690'
-    # The streams of `open` need this, and use the client port. For streams over HTTP, listen on '[::]:4437' instead.
-    LOGLOG_STREAMS: 127.0.0.1:4437
     # For commands in the container: docker compose exec loglog1 loglog status
     LOGLOG_CLUSTER: loglog1,loglog2,loglog3
   read_only: true

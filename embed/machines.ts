@@ -8,7 +8,7 @@ import { Host } from '../host/host.js';
 import { isDiskFull } from '../machine/failures.js';
 import { activities } from '../proto/activities.js';
 import type { ErrorCode } from '../proto/errors.js';
-import { assert, LogLogError } from '../proto/errors.js';
+import { LogLogError } from '../proto/errors.js';
 import type { RelayHost } from '../proto/relay.js';
 import { RecordHost } from '../records/service/record-host.js';
 import type { GivenOptions } from '../streams/open-streams.js';
@@ -33,8 +33,9 @@ export interface MachineSettings {
   /** The data directory. Undefined keeps the stores in memory. */
   readonly directory: string | undefined;
   readonly logger: Logger | undefined;
-  /** Absent for a node that serves only keys, locks and jobs. */
-  readonly streams?: Pick<GivenOptions, 'hotBytes' | 'acceptLineage' | 'longPollMs'>;
+  readonly streams: Pick<GivenOptions, 'hotBytes' | 'acceptLineage' | 'longPollMs'>;
+  /** See `StartPolicy.isStandby`. Keys, locks and jobs then do not wait for the streams, and outlast their failure. */
+  readonly isStandby?: boolean;
   /** Set by `open`, whose caller must learn of a failed store. `serve` keeps its log available, and waits for a repair. */
   readonly reportsFailedStore?: boolean;
   /** Called when the start has to wait for disk space. */
@@ -47,7 +48,7 @@ export class Machines implements AsyncDisposable {
   readonly host: Host;
   readonly #node: HostedNode;
   readonly #opening: Scope;
-  readonly #streams: Promise<Streams> | undefined;
+  readonly #streams: Promise<Streams>;
   #clients: Client[] = [];
 
   /** Begins to open the machines. The caller closes them, also after a failure. */
@@ -58,20 +59,17 @@ export class Machines implements AsyncDisposable {
     this.#node = node;
     this.host = new Host(log);
     this.#opening = new Scope(this.host.client.environment.clock, 'opening the machines', {});
-    if (settings.streams === undefined) this.#addRecords(settings);
-    else {
-      this.#streams = openStreams(this.host, settings, this.#opening.signal).then((streams) => {
-        this.#addRecords(settings);
-        return streams;
-      });
-      // The caller may ask for the streams only after they have failed.
-      this.#streams.catch(() => undefined);
-    }
+    if (settings.isStandby) this.#addRecords(settings);
+    this.#streams = openStreams(this.host, settings, this.#opening.signal).then((streams) => {
+      if (!settings.isStandby) this.#addRecords(settings);
+      return streams;
+    });
+    // The caller may ask for the streams only after they have failed.
+    this.#streams.catch(() => undefined);
   }
 
-  /** Resolves when all machines serve calls; see `openStreams`. Without streams, they do so at once. */
+  /** Resolves when all machines serve calls; see `openStreams`. */
   streams(): Promise<Streams> {
-    assert(this.#streams !== undefined, 'the node serves streams');
     return this.#streams;
   }
 
@@ -82,7 +80,7 @@ export class Machines implements AsyncDisposable {
       Promise.allSettled(this.#clients.map((client) => client.close({ timeoutMs: 0 }))),
     );
     this.#opening.abort(new LogLogError('SHUTTING_DOWN', 'the node has stopped'));
-    await this.#streams?.catch(() => undefined);
+    await this.#streams.catch(() => undefined);
     await this.host.close();
   }
 
@@ -113,7 +111,13 @@ export class Machines implements AsyncDisposable {
  */
 export function openStreams(
   host: Host,
-  { directory, streams, reportsFailedStore, onFullDisk }: Omit<MachineSettings, 'logger'>,
+  {
+    directory,
+    streams,
+    reportsFailedStore,
+    onFullDisk,
+    isStandby,
+  }: Omit<MachineSettings, 'logger'>,
   signal?: AbortSignal,
 ): Promise<Streams> {
   const isFatal = (error: LogLogError): boolean =>
@@ -121,8 +125,8 @@ export function openStreams(
     (error.retry === 'no' || (reportsFailedStore === true && storeFailures.has(error.code)));
   const store = directory === undefined ? null : join(directory, 'streams');
   const opening = { signal, timeoutMs: timeoutMsMax };
-  const parts = { host, opening, atFirstUse: true, startPolicy: { isFatal, onFullDisk } };
-  return host.during(activities.replaying, () =>
-    Streams[internal](host.log, { ...streams, directory: store }, parts),
-  );
+  const startPolicy = { isFatal, onFullDisk, isStandby };
+  const parts = { host, opening, atFirstUse: true, startPolicy };
+  const open = () => Streams[internal](host.log, { ...streams, directory: store }, parts);
+  return isStandby ? open() : host.during(activities.replaying, open);
 }

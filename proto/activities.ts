@@ -7,6 +7,8 @@ import type { RelayHost } from './relay.js';
 
 export const activities = {
   replaying: 'activity/replaying',
+  /** The node offers streams, but nothing depends on them yet. */
+  standby: 'activity/standby',
   growing: 'activity/growing',
 } as const;
 

@@ -83,14 +83,19 @@ async function openWith(
   const { authorize, longPollMs = longPollMsDefault } = options;
   const { catchUpBytesMax = catchUpBytesMaxDefault, hotBytes = hotBytesDefault } = options;
   const directory = options.directory ?? undefined;
-  // A missing addon must fail the start, and a deployment may replace the packages before the first use.
-  if (atFirstUse && directory !== undefined) await loadLevel();
+  if (atFirstUse && directory !== undefined && startPolicy?.isStandby !== true) {
+    // A missing addon must fail the start, and a deployment may replace the packages before the first use.
+    await loadLevel();
+    // Even when empty, it marks a data directory that commands may open while its application is stopped. On a full disk, a
+    // later start creates it.
+    await createStoreDirectory(guardedPath(directory)).catch(() => undefined);
+  }
   const root = {
     acceptLineage: options.acceptLineage,
     opening,
     startPolicy,
     // A store may hold streams that the log has lost, which opening it reports.
-    atFirstUse: atFirstUse && (directory === undefined || (await createEmpty(directory))),
+    atFirstUse: atFirstUse && (directory === undefined || (await isEmpty(directory))),
     ...(directory !== undefined && { directory }),
   };
   const service = await StreamService.open(log, {
@@ -112,12 +117,8 @@ async function openWith(
   };
 }
 
-/**
- * Returns false if the directory has files, or cannot be read. Even when empty, it marks a data directory that commands
- * may open while its application is stopped. On a full disk, a later start creates it.
- */
-async function createEmpty(directory: string): Promise<boolean> {
-  await createStoreDirectory(guardedPath(directory)).catch(() => undefined);
+/** Returns false if the directory has files, or cannot be read. */
+function isEmpty(directory: string): Promise<boolean> {
   return readdir(directory).then(
     (names) => names.every(isPlaceholder),
     (error: unknown) => systemCodeOf(error) === 'ENOENT',

@@ -1,4 +1,4 @@
-/** Serves the streams of `loglog serve` over HTTP, and closes its built-in machines. */
+/** Follows the start of the streams of `loglog serve`, serves them over HTTP if asked to, and closes the built-in machines. */
 import type { NodeWithMachines } from '../../embed/start-node.js';
 import type { Logger, Streams } from '../../index.js';
 import type { LogLogError } from '../../proto/errors.js';
@@ -12,7 +12,7 @@ import { listenAddress, serveStreams, urlOf } from './serve-streams.js';
 import { announce } from './service-output.js';
 
 export interface NodeStreams {
-  /** Resolves if streams are configured but cannot be served. The node has stopped then. */
+  /** Resolves if the port of `--streams` cannot be served. The node has stopped then. */
   readonly failed: Promise<LogLogError>;
   readonly opened: () => Streams | undefined;
   close(): Promise<void>;
@@ -47,7 +47,8 @@ export function startStreams(
   listening: ListeningThreads | undefined,
 ): NodeStreams {
   const { facts, machines } = node;
-  let served: ServedStreams | undefined;
+  let opened: Streams | undefined;
+  let isClosing = false;
   let denials = 0;
   node.monitoring.access.includeStreamDenials(() => listening?.threads.denials ?? denials);
   const failed = new Promise<LogLogError>((resolve) => {
@@ -67,19 +68,29 @@ export function startStreams(
       return { streams, url: listening.url };
     };
     void listening?.threads.failed.then(fail);
-    if (flags.streams === undefined) return;
+    if (flags.streams === undefined) {
+      machines.streams().then(
+        (streams) => (opened = streams),
+        (error: unknown) => {
+          const { code, message: reason } = asLogLogError(error);
+          if (!isClosing) logger.error({ code, reason }, 'this node cannot serve streams');
+        },
+      );
+      return;
+    }
     open(flags.streams)
       .then((started) => {
-        served = started;
+        opened = started.streams;
         announce(`${facts.id} serves streams below ${started.url}`);
       })
       .catch(fail);
   });
   const close = async (): Promise<void> => {
+    isClosing = true;
     // Streams that are still waiting for a quorum end with the process.
-    if (flags.streams !== undefined && served === undefined) return;
+    if (flags.streams !== undefined && opened === undefined) return;
     await listening?.threads.close();
     await machines.close();
   };
-  return { failed, opened: () => served?.streams, close };
+  return { failed, opened: () => opened, close };
 }

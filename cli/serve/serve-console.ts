@@ -41,7 +41,7 @@ export async function serveNodeConsole(
   node: StartedNode,
   options: StartOptions,
   { consoleOrigins: origins = [] }: ConsoleFlags,
-  streams: Sources['streams'],
+  streams: ConsoleOptions['streams'],
 ): Promise<string> {
   const { facts, monitoring } = node;
   const { clusterName, retainBytes, retainAgeMs, retainFreeBytes, archiveRetainAgeMs } = options;
@@ -67,14 +67,17 @@ export type DevPorts =
 
 /** Serves the console from the parent process of the nodes, so that it outlives each of them. Returns its URL. */
 export async function serveDevConsole(
-  sources: Sources,
+  sources: Omit<Sources, 'streams'>,
   cluster: readonly string[],
   ports: DevPorts,
 ): Promise<string> {
   const clusterName = 'dev';
   const { access } = await openSecurity({ clusterName, logger: quiet });
+  const { Streams } = await import('../../index.js');
+  const streams = await Streams.open(sources.client, { replica: false });
   const handler = await openConsole({
     ...sources,
+    streams: () => streams,
     target: targetFlags({ cluster }),
     clusterName,
     access,

@@ -1,11 +1,14 @@
 /** Collects the state of all nodes and logs. */
 import type { ClusterStatus } from '../../client/calls.js';
 import type { Client } from '../../client/client.js';
+import { internal } from '../../client/internal.js';
+import { withinLimits } from '../../common/call-scope.js';
 import type { Retention } from '../../common/wording.js';
 import { conditionOf, roleOf } from '../../common/wording.js';
 import type { ListLogsReply, LogInfo } from '../../proto/logs.js';
 import { allLogs } from '../../proto/logs.js';
 import { machineLogName } from '../../proto/machine-log.js';
+import { streamsService } from '../../streams/routing/relay-frames.js';
 import type { Route } from '../../streams/state/stream-command.js';
 import type { Streams } from '../../streams/streams.js';
 import type { CheckedLog, LogsCheck } from '../../client/checks/catalogue-checks.js';
@@ -17,7 +20,7 @@ import { faultTolerance } from '../../client/checks/fault-tolerance.js';
 import { findingsOf } from '../../client/checks/findings.js';
 import { checkGroups } from '../../streams/checks/group-checks.js';
 import { checkJobs } from '../../client/checks/job-checks.js';
-import { archiveIn, checkLeader } from '../../client/checks/log-checks.js';
+import { archiveIn, checkLeader, isServed } from '../../client/checks/log-checks.js';
 import { checkMembers } from '../../client/checks/machine-log-checks.js';
 import { checkShards } from '../../streams/checks/shard-checks.js';
 import { defaultLogRisks, namedLogRisks, withZones } from '../../client/checks/zone-checks.js';
@@ -51,6 +54,7 @@ interface Survey {
   readonly check: LogsCheck;
   /** The default log is first. */
   readonly rows: readonly LogRow[];
+  readonly routes: readonly Route[];
 }
 
 type MachinesCheck = Required<Pick<LogsCheck, 'shards' | 'consumers' | 'groups' | 'jobs'>>;
@@ -62,8 +66,8 @@ export interface Sources {
   readonly client: Client;
   /** The retention of the default and the reserved log, if this process knows it. */
   readonly retention: Retention | undefined;
-  /** Absent without `--streams`. Returns undefined until the streams are open. */
-  readonly streams?: (() => Streams | undefined) | undefined;
+  /** Returns undefined until the streams are open. */
+  readonly streams?: () => Streams | undefined;
   /** Set for a data directory. Without an application, the node may be the console's own. */
   readonly hasApplication?: (() => boolean) | undefined;
 }
@@ -132,6 +136,10 @@ export class ClusterSurvey {
     };
   }
 
+  async routes(): Promise<readonly Route[]> {
+    return (await this.#survey.get(surveyAgeMsMax, () => this.#load())).routes;
+  }
+
   async #load(): Promise<Survey> {
     const timeMs = Date.now();
     const status = await this.#client.status({ timeoutMs });
@@ -157,10 +165,25 @@ export class ClusterSurvey {
         ...namedLogRisks(list.logs, withZones(hosts, status.nodes)),
       ],
     };
-    const machines = await this.#checkMachines(status, check);
+    const [machines, routes] = await Promise.all([
+      this.#checkMachines(status, check),
+      this.#readRoutes(list),
+    ]);
     const rows = this.#rowsOf(status, isReachable ? check : undefined);
-    this.#previous = { timeMs, status, check: { ...check, ...machines }, rows };
+    this.#previous = { timeMs, status, check: { ...check, ...machines }, rows, routes };
     return this.#previous;
+  }
+
+  /** Reading them needs a quorum, without which the overview matters most. The last known routes then remain. */
+  async #readRoutes({ logs, machines }: ListLogsReply): Promise<readonly Route[]> {
+    const router = this.#sources.streams?.()?.[internal].service().router;
+    if (router === undefined) return [];
+    const hasShards = logs.some(({ owner }) => owner === streamsService);
+    if (!hasShards || machines === undefined || !isServed(machines)) return router.routes;
+    const { clock } = this.#client.environment;
+    return withinLimits(clock, 'reading the routes', { timeoutMs }, () => router.refresh()).catch(
+      () => router.routes,
+    );
   }
 
   /** Without `check`, no node has listed the logs, so they are those of the previous survey. */

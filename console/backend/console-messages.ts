@@ -107,7 +107,6 @@ export interface Welcome {
   readonly target: string;
   /** Absent if the node does not authenticate clients. */
   readonly client?: string | undefined;
-  readonly hasStreams: boolean;
   /** Set for a client that may only use the streams with these prefixes. */
   readonly streamPrefixes?: readonly string[] | undefined;
 }
@@ -142,7 +141,7 @@ export interface NodeRow {
 export interface LogRow {
   readonly name: string;
   readonly state: LogCondition;
-  /** The prefix of the streams that a shard serves. Absent unless this process serves streams. */
+  /** The prefix of the streams that a shard serves. */
   readonly prefix?: string | undefined;
   readonly leader?: string | undefined;
   /** Absent, like `bytes`, if the console has not seen a replica running. */

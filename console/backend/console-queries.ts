@@ -1,6 +1,5 @@
 /** Each query of the page, with its input and the permission that the equivalent gRPC or HTTP request needs. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { internal } from '../../client/internal.js';
 import type { OptionTypes } from '../../common/option-types.js';
 import { checkOptions, optionTypes } from '../../common/option-types.js';
 import { LogLogError } from '../../proto/errors.js';
@@ -124,18 +123,15 @@ function consumerQueries({ client }: Sources): QueryTable<'consumers'> {
 function logQueries(
   sources: Sources,
 ): QueryTable<'overview' | 'cursors' | 'entries' | 'entry' | 'search'> {
-  const { client, streams } = sources;
+  const { client } = sources;
   const survey = new ClusterSurvey(sources);
   const overviewFor = async (principal: Principal): Promise<Overview> => {
     const rules = (): Allowed['rules'] => principal.demand('status').rules;
     const reads = (log = defaultLog): boolean =>
       rules().rights.has('read') && coversLog(rules(), 'read', log);
     // The routes are stream data.
-    const routes = reads() ? await streams?.()?.[internal].routes() : [];
-    return survey.overview(
-      { sees: (log) => seesLog(rules(), permissionName(log)), reads },
-      routes ?? [],
-    );
+    const routes = reads() ? await survey.routes() : [];
+    return survey.overview({ sees: (log) => seesLog(rules(), permissionName(log)), reads }, routes);
   };
   const onLog = <Result>(
     name: string,
@@ -260,7 +256,10 @@ function recordQueries(browser: RecordBrowser): QueryTable<keyof RecordBrowser> 
 function streamsOf(sources: Sources): Streams {
   const streams = sources.streams?.();
   if (streams !== undefined) return streams;
-  throw new LogLogError('UNAVAILABLE', 'streams are not open on this node');
+  throw new LogLogError(
+    'UNAVAILABLE',
+    "streams are not open on this node yet; see 'loglog status', and the node's log",
+  );
 }
 
 async function* single<Result>(read: () => Promise<Result>): AsyncGenerator<Result> {

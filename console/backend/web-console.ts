@@ -39,6 +39,7 @@ const securityHeaders = {
 const compressed = new Map([...assets].map(([name, { text }]) => [name, gzipSync(text)]));
 
 export interface ConsoleOptions extends Sources, TrustedNames {
+  readonly streams: NonNullable<Sources['streams']>;
   readonly clusterName: string | undefined;
   /** See `Welcome.target`. */
   readonly target: string;
@@ -52,12 +53,12 @@ export class WebConsole implements ConsoleHandler {
   readonly #sockets = new WebSocketServer({ noServer: true, maxPayload: requestBytesMax });
 
   constructor(options: ConsoleOptions) {
-    const { access, clusterName, streams, target } = options;
+    const { access, clusterName, target } = options;
     this.#trusted = options;
     this.#inspector = new Inspector(options.client);
     this.#parts = {
       access,
-      welcome: { clusterName, target, hasStreams: streams !== undefined },
+      welcome: { clusterName, target },
       queries: queriesOn(options, this.#inspector),
       sessions: new Set(),
     };

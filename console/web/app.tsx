@@ -165,14 +165,6 @@ function View(props: Address & { history: Loading<RateHistory>; welcome: Welcome
   const { view, parameters, history, welcome } = props;
   const { name = '', queue = '', id = '' } = parameters;
   const logs = history.value?.overview.logs;
-  if (/^(stream|group)/.test(view) && !welcome.hasStreams) {
-    return (
-      <Empty title="Streams are not enabled">
-        Start <code>loglog dev</code> or <code>loglog serve</code> with <code>--streams</code> to
-        browse them here.
-      </Empty>
-    );
-  }
   switch (view) {
     case 'cluster':
       return history.value ? <ClusterPage history={history.value} /> : <Pending of={history} />;

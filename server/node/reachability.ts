@@ -5,7 +5,8 @@
  * A leader that no node reaches hands over to a voter that some node reaches. If there is none, leadership stays.
  *
  * Promotion and readiness depend on the results only where nodes host streams, as all those of `open` do, because these
- * always write through the leader's client address. Other nodes may advertise addresses that only outside clients reach.
+ * always write through the leader's client address. Other nodes, including those whose streams are on standby, may advertise
+ * addresses that only outside clients reach.
  */
 import type { Clock } from '../../common/clock.js';
 import { splitAddress } from '../../common/parse/address.js';

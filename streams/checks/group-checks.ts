@@ -38,7 +38,10 @@ export async function checkGroups(
   }
 }
 
-/** False while the log of the streams is unavailable, which has a finding of its own. `isOpen` says that the caller serves them. */
+/**
+ * False until the log of the streams exists, and while it is unavailable, which has a finding of its own. `isOpen` says that
+ * the caller serves them.
+ */
 export async function servesStreams(
   client: Client,
   timeoutMs: number,
@@ -46,7 +49,7 @@ export async function servesStreams(
 ): Promise<boolean> {
   const listed = await client.logs.list({ linearizable: false, timeoutMs }).catch(() => undefined);
   const { machines, nodes = [] } = listed ?? {};
-  if (machines !== undefined && !isServed(machines)) return false;
+  if (listed !== undefined && (machines === undefined || !isServed(machines))) return false;
   return (
     isOpen || nodes.some(({ reachable, services }) => reachable && services.includes('streams'))
   );

@@ -142,7 +142,7 @@ function checkCapacity(placement: ListLogsReply, route: Route): void {
   const replicas = nodes.length < 3 ? 1 : 3;
   if (hosts.length < replicas) {
     throw rejected(
-      `sharding requires ${replicas} running nodes that serve streams, found ${hosts.length}; start them with --streams, or call Streams.open(node)`,
+      `sharding requires ${replicas} running nodes that serve streams, found ${hosts.length}; start them, and on a node of Node.start, call Streams.open(node)`,
     );
   }
   const free = hosts

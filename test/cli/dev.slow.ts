@@ -8,7 +8,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Test } from 'tap';
 import t from 'tap';
 import { mainFile, planNodes } from '../../cli/serve/local-cluster.js';
-import { open } from '../../index.js';
+import { ConsoleSocket } from '../console/console-socket.js';
+import { codeIn } from '../manual/runbooks/manual.js';
+import { repositoryRoot } from '../project/repository.js';
 import { freeBasePort } from '../support/ports.js';
 import { atQuickSize } from '../support/sizes.js';
 import { temporaryDirectory } from '../support/temporary.js';
@@ -68,6 +70,21 @@ async function untilEnded(processIds: Iterable<number>): Promise<void> {
   }
 }
 
+/** Runs the event store of the README as a client of the cluster, and looks for its stream in the console. */
+async function servesEventStore(t: Test, address: string, consoleUrl: string): Promise<void> {
+  const [program = ''] = codeIn('README.md: An event store', 1);
+  const env = { ...process.env, LOGLOG_CLUSTER: address };
+  const args = ['--input-type=module', '--eval', program];
+  const { stdout, stderr } = await resultOf(
+    spawn(process.execPath, args, { cwd: repositoryRoot, env }),
+  );
+  t.same([String(stdout), stderr], ["[ { type: 'placed' } ]\n[ { type: 'paid' } ]\n", '']);
+  const page = await ConsoleSocket.open(t, consoleUrl);
+  const { streams } = await page.ask('streams', { prefix: '' });
+  t.match(streams.map(({ path }) => path).join(), /^orders\/[\w-]+$/);
+  t.same((await page.ask('groups', {})).groups, []);
+}
+
 t.test('dev survives a killed leader and prints how to start it again', async (t) => {
   const dev = await startDev(t);
   t.equal(dev.processIds.size, 3);
@@ -101,6 +118,8 @@ t.test('dev survives a killed leader and prints how to start it again', async (t
 t.test('dev continues with its data and stops its nodes, without a warning', async (t) => {
   const dev = await startDev(t);
   t.same(await shell.lines('tail'), ['before', 'after']);
+  const [, url = ''] = await dev.printed.match(/^the console is at (\S+)$/);
+  await servesEventStore(t, `127.0.0.1:${port}`, url);
   dev.child.kill('SIGINT');
   const { status, stderr } = await dev.result;
   t.equal(status, 0);
@@ -145,13 +164,7 @@ t.test('npm start runs a cluster, on other ports if its own are in use', async (
   t.equal(printed.lines.filter((line) => line.startsWith('appended ')).length, 3);
   t.equal(printed.lines.filter((line) => line.startsWith('read ')).length, 3);
   t.equal((await new Shell([address]).lines('tail')).length, 3);
-  const { streams, close } = await open({ cluster: [address] });
-  const orders = await streams.feed('orders/');
-  await streams.append('orders/1', { type: 'placed' }, { expect: null });
-  const events = [];
-  for await (const { messages } of orders.read()) events.push(...messages);
-  await close();
-  t.same(events, [{ type: 'placed' }], 'an application can use it as an event store');
+  await servesEventStore(t, address, url);
   child.kill('SIGINT');
   t.same(await once(child, 'exit'), [0, null]);
   t.equal(existsSync(directory), false, 'the temporary directory is removed');

@@ -1,6 +1,7 @@
 import type { ChildProcess, ChildProcessWithoutNullStreams } from 'node:child_process';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { existsSync } from 'node:fs';
 import { cp, mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Test } from 'tap';
@@ -103,17 +104,24 @@ t.test('a node serves streams to programs on its machine only', async (t) => {
   );
 });
 
-t.test('a node serves keys and locks without --streams', async (t) => {
-  const args = serve(await temporaryDirectory(t));
+t.test('a node serves every call of open without --streams', async (t) => {
+  const directory = await temporaryDirectory(t);
+  const args = serve(directory);
   const node = await started(t, args);
   {
     await using loglog = await open({ cluster: address(0), handleSignals: false });
+    await loglog.client.append('entry');
+    t.equal(await loglog.streams.inspect('orders'), undefined);
+    t.equal((await loglog.client.logs.list()).machines, undefined, 'unused streams have no log');
+    t.equal(existsSync(join(directory, 'streams')), false, 'and no store');
+    await loglog.streams.append('orders', { item: 'tea' }, { expect: null });
     await loglog.locks.request('lock', () => loglog.keys.set('k', 'kept'));
   }
   node.kill('SIGTERM');
   t.same(await once(node, 'exit'), [0, null]);
   const again = await started(t, args);
   t.same(await shell.lines('keys', 'get', 'k'), ['"kept"']);
+  t.same(await shell.lines('streams', 'tail', 'orders', '--no-follow'), ['{"item":"tea"}']);
   again.kill('SIGTERM');
   await once(again, 'exit');
 });

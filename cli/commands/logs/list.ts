@@ -84,7 +84,7 @@ async function routesOf(
   timeoutMs: number,
 ): Promise<readonly { prefix: string; logs: readonly string[] }[]> {
   if (!nodes.some(({ reachable, services }) => reachable && services.includes('streams')))
-    throw new LogLogError('UNAVAILABLE', 'no node serves streams; start them with --streams');
+    throw new LogLogError('UNAVAILABLE', 'no node serves streams; check that a quorum is running');
   const { Streams } = await import('../../../index.js');
   await using streams = await Streams.open(client, { replica: false });
   return await orDeadline(timeoutMs, 'the request', streams[internal].routes());

@@ -6,6 +6,9 @@ import { isPassed, readinessOf } from '../../../common/node-checks.js';
 import { activities, during } from '../../../proto/activities.js';
 import type { MemberChange } from '../../../proto/service.js';
 import { recordsService } from '../../../records/service/protocol.js';
+import { internal } from '../../../client/internal.js';
+import { Host, openStreams } from '../../../embed/machines.js';
+import type { MachineLog } from '../../../machine/machine.js';
 import { streamsService } from '../../../streams/routing/relay-frames.js';
 import type { SimulatedNode } from '../../../testing/simulated-cluster.js';
 import { SimulatedCluster } from '../../../testing/simulated-cluster.js';
@@ -136,6 +139,21 @@ t.test('nodes without streams work and grow although no address is reached', asy
   await site.run(site.admin.changeMembers({ type: 'voters', voters: [...all, 'n4', 'n5'] }));
   t.equal((await leader.status()).term, term);
   t.match(await report(), { isClean: true, text: '2 of 5 hosts may be lost' });
+});
+
+t.test('streams on standby need client addresses only after their first use', async (t) => {
+  const { site, cluster, block, unreadyWithin } = await start(3, recordsService);
+  const hosts = cluster.nodes.map(
+    ({ id, service }) =>
+      new Host({ id, client: () => cluster.client(), [internal]: service.relays } as MachineLog),
+  );
+  const settings = { directory: undefined, streams: {}, isStandby: true };
+  const opened = await site.run(Promise.all(hosts.map((host) => openStreams(host, settings))));
+  block(...cluster.nodes);
+  t.same(await unreadyWithin(8000), []);
+  for (const [index, streams] of opened.entries()) await site.run(streams.create(`${index}`));
+  t.equal((await unreadyWithin(8000)).length, 2, 'the followers cannot reach the leader');
+  await site.run(Promise.all(hosts.map((host) => host.close())));
 });
 
 t.test('learners with streams that no node reaches are ready, but not promoted', async (t) => {
