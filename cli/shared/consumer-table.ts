@@ -1,6 +1,7 @@
 /** How `loglog status` and `loglog cursors` show the lag of consumers. */
 import { formatElapsed, formatSize } from '../../common/wording.js';
 import type { ConsumerRow, Consumers } from '../../client/checks/consumer-rows.js';
+import { shownOffset } from '../../client/checks/consumer-rows.js';
 import type { CursorLag } from '../../proto/cursor-lag.js';
 import { formatTable } from './output.js';
 
@@ -15,7 +16,7 @@ export function lagCells(cursor: CursorLag & Pick<ConsumerRow, 'firstOffset'>): 
 export function consumerLines({ rows, unchecked }: Consumers, rowsMax = Infinity): string[] {
   const cells = rows
     .slice(0, rowsMax)
-    .map((row) => [row.name, titleOf(row.log), `${row.offset}`, ...lagCells(row)]);
+    .map((row) => [row.name, titleOf(row.log), `${shownOffset(row)}`, ...lagCells(row)]);
   const header = ['consumer', 'log', 'offset', 'lag', 'oldest wait'];
   const lines = rows.length === 0 ? [] : formatTable([header, ...cells], 2);
   if (rows.length > rowsMax) lines.push(`and ${rows.length - rowsMax} more; see 'loglog cursors'`);

@@ -1,6 +1,6 @@
 /** The findings about consumers that do not advance. Lag alone is never one. */
 import { shown } from '../../common/option-types.js';
-import { cursorCommand, missedEntries } from '../consume/cursor-commands.js';
+import { cursorCommand, missedEntries, skipCommand } from '../consume/cursor-commands.js';
 import type { ConsumerRow } from './consumer-rows.js';
 import type { Finding } from './finding-kinds.js';
 
@@ -18,6 +18,6 @@ export function consumerFindings(row: ConsumerRow): Finding[] {
   const { offset, attempts, error } = failure;
   return found(
     attempts < attemptsUsual ? 'consumerRetrying' : 'consumerFailing',
-    `has failed at offset ${offset} in attempt ${attempts}: ${error}; see ${cursorCommand('show', row)}, and fix the cause or run ${cursorCommand('skip', row)}`,
+    `has failed at offset ${offset} in attempt ${attempts}: ${error}; see ${cursorCommand('show', row)}, and fix the cause or run ${skipCommand(row, offset)}`,
   );
 }

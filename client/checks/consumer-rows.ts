@@ -14,6 +14,14 @@ export interface ConsumerRow {
   readonly failure?: ConsumerFailure;
 }
 
+/** The offset that tables show. A failing consumer is at the entry that it fails at, as in its finding. */
+export function shownOffset<Offset>(row: {
+  readonly offset: Offset;
+  readonly failure?: ConsumerFailure | undefined;
+}): Offset | number {
+  return row.failure?.offset ?? row.offset;
+}
+
 export interface Consumers {
   readonly rows: readonly ConsumerRow[];
   /** The logs that did not answer. */

@@ -21,6 +21,11 @@ export function cursorCommand(
   return quotedCommand(`cursors ${verb}`, [cursor.name, ...operands], allFlags);
 }
 
+/** With `--offset`, repeating the command cannot skip a second entry. */
+export function skipCommand(cursor: NamedCursor, offset: number): string {
+  return cursorCommand('skip', cursor, [], ['--offset', `${offset}`]);
+}
+
 /** Completes a sentence about a cursor that retention has passed. */
 export function missedEntries(cursor: NamedCursor, firstOffset: number): string {
   return (

@@ -6,6 +6,7 @@ import type { Consumers } from '../../client/checks/consumer-rows.js';
 import type { DataKind } from '../../common/data-kind.js';
 import type { GroupLag } from '../../common/group-lag.js';
 import type { LogCondition, NodeRole, Retention } from '../../common/wording.js';
+import type { ConsumerFailure } from '../../proto/cursor-lease.js';
 import type { QueueSummary } from '../../proto/job-summary.js';
 import type { SpaceStatus } from '../../proto/space.js';
 import type { FindingKind } from '../../client/checks/finding-kinds.js';
@@ -183,6 +184,7 @@ export interface CursorRow {
   readonly oldestWaitMs?: number;
   /** Data that the consumer had not read was removed. */
   readonly hasMissed: boolean;
+  readonly failure?: ConsumerFailure | undefined;
 }
 
 export interface Position {
@@ -198,8 +200,18 @@ export interface EntryRange {
   readonly entries: readonly EntryRow[];
   /** Set if this range starts where the previous result of the query ended. */
   readonly continues?: boolean;
+  /** Set if no entry starts at the offset that was requested. */
+  readonly missed?: MissedOffset | undefined;
   readonly isFirst: boolean;
   readonly isLast: boolean;
+}
+
+export interface MissedOffset {
+  readonly offset: number;
+  /** The offset of the entry that contains it. */
+  readonly inside?: number | undefined;
+  /** The log now begins after it. */
+  readonly isRemoved: boolean;
 }
 
 export interface EntryRow {

@@ -6,6 +6,7 @@ import { internal } from '../../client/internal.js';
 import { verifyPage } from '../../client/read/pages.js';
 import type { ReadOptions } from '../../client/read/read-options.js';
 import { Semaphore } from '../../common/semaphore.js';
+import { entryLengthBytes } from '../../proto/limits.js';
 import type { Entry } from '../../proto/entries.js';
 import { entriesOf } from '../../proto/entries.js';
 import { LogLogError } from '../../proto/errors.js';
@@ -66,10 +67,11 @@ export class LogBrowser {
       this.#client.cursors(this.#call),
       this.#client[internal].consumers(this.#call),
     ]);
-    const missed = new Set(
-      consumers.flatMap((each) => (each.firstOffset === undefined ? [] : each.name)),
-    );
-    return cursors.map((cursor) => ({ ...cursor, hasMissed: missed.has(cursor.name) }));
+    const byName = new Map(consumers.map((each) => [each.name, each]));
+    return cursors.map((cursor) => {
+      const { firstOffset, failure } = byName.get(cursor.name) ?? {};
+      return { ...cursor, hasMissed: firstOffset !== undefined, failure };
+    });
   }
 
   async entry(offset: number, at: number): Promise<EntryDetails> {
@@ -135,7 +137,7 @@ export class LogBrowser {
   }
 
   async *ranges({ from, before, timeMs }: Position): AsyncGenerator<EntryRange> {
-    if (from !== undefined) yield* this.#stay(() => this.#after(from));
+    if (from !== undefined) yield* this.#stay(() => this.#openAt(from));
     else if (before !== undefined) yield* this.#stay(() => this.#before(before, 0));
     else if (timeMs !== undefined)
       yield* this.#stay(async () => this.#after(await this.#offsetAt(timeMs)));
@@ -187,6 +189,20 @@ export class LogBrowser {
       }
       await sleep(pauseMs, undefined, this.#call);
     }
+  }
+
+  /** Like `#after`, and explains a range that does not begin with an entry at `offset`. Offset 0 means the start of the log. */
+  async #openAt(offset: number): Promise<EntryRange> {
+    const range = await this.#after(offset);
+    if (offset === 0 || range.entries[0]?.offset === offset) return range;
+    if (range.from > offset) return { ...range, missed: { offset, isRemoved: true } };
+    const { entries } = await this.#read(offset, 1);
+    const inside = entries.find(
+      (entry) =>
+        entry.offset < offset && offset < entry.offset + entryLengthBytes + entry.data.length,
+    )?.offset;
+    if (inside === undefined && range.entries.length === 0) return range;
+    return { ...range, missed: { offset, inside, isRemoved: false } };
   }
 
   /** The first entries from `from` on, or from the start of a log that was trimmed past it. */

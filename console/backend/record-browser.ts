@@ -1,7 +1,9 @@
 /** Reads queues, keys and locks. Results name their fields one by one, so that no value reaches a page by accident. */
 import { kindOf } from '../../common/data-kind.js';
 import { shown } from '../../common/option-types.js';
+import { queueName } from '../../common/wording.js';
 import { LogLogError } from '../../proto/errors.js';
+import type { QueueSummary } from '../../proto/job-summary.js';
 import type { Inspector, JobRow, KeyRow, Listing } from '../../records/inspector.js';
 import { jobStates } from '../../records/inspector.js';
 import type {
@@ -19,6 +21,9 @@ import { sliceOf } from './data-slices.js';
 /** Reads of the store for one page. Large values, expired keys and the locks of other prefixes make a read return few items. */
 const readsMax = 5;
 
+/** The two ranges of a search for queues. */
+const [shortNames, fullNames] = ['s', 'f'];
+
 /** The part of a row of a job's log that is displayed. */
 export const logRowLengthMax = 2000;
 
@@ -30,11 +35,30 @@ export class RecordBrowser {
   }
 
   async queues({ prefix, after }: ListPosition): Promise<ResultOf<'queues'>> {
-    // Users know a queue by its name without BullMQ's default prefix.
-    const isWhole =
-      prefix === '' || (await this.#inspector.listQueues(`bull:${prefix}`)).items.length === 0;
-    const whole = isWhole ? prefix : `bull:${prefix}`;
-    return pageOf(await gather(after, (from) => this.#inspector.listQueues(whole, from)));
+    const read = (from: string | undefined): Promise<Listing<QueueSummary>> =>
+      prefix === '' ? this.#inspector.listQueues('', from) : this.#queuesShownWith(prefix, from);
+    return pageOf(await gather(after, read));
+  }
+
+  /**
+   * Pages hide BullMQ's default prefix, so the matches lie in two ranges of the store: first the names that are shown without
+   * it, then those that are shown in full. The first character of a position names its range.
+   */
+  async #queuesShownWith(
+    prefix: string,
+    position: string = shortNames,
+  ): Promise<Listing<QueueSummary>> {
+    const isShort = position.startsWith(shortNames);
+    const stored = isShort ? `bull:${prefix}` : prefix;
+    const { items, after } = await this.#inspector.listQueues(
+      stored,
+      position.slice(1) || undefined,
+    );
+    const nextRange = isShort ? fullNames : undefined;
+    return {
+      items: items.filter(({ name }) => (queueName(name) !== name) === isShort),
+      after: after === undefined ? nextRange : position.charAt(0) + after,
+    };
   }
 
   async jobs({ queue: name, state: wanted, after }: InputOf<'jobs'>): Promise<ResultOf<'jobs'>> {

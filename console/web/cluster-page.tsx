@@ -10,7 +10,7 @@ import { commandLine, withTarget } from './target-commands.js';
 import type { ChartKind } from './time-chart.js';
 import { TimeChart } from './time-chart.js';
 import type { Tone } from './widgets.js';
-import { Badge, Fact } from './widgets.js';
+import { Badge, Fact, Table } from './widgets.js';
 
 const throughput: ChartKind = {
   title: 'Throughput',
@@ -69,7 +69,7 @@ export function ClusterPage({ history: { overview, samples } }: { history: RateH
         <TimeChart kind={latency} samples={samples} />
       </div>
       <section class="card">
-        <table aria-label="Nodes">
+        <Table label="Nodes">
           <thead>
             <tr>
               <th>Node</th>
@@ -89,7 +89,7 @@ export function ClusterPage({ history: { overview, samples } }: { history: RateH
               <NodeLine key={node.id} node={node} overview={overview} />
             ))}
           </tbody>
-        </table>
+        </Table>
       </section>
     </>
   );

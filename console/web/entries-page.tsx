@@ -1,7 +1,7 @@
 /** One log: its placement, cursors and entries. */
-import type { VNode } from 'preact';
+import type { ComponentChildren, VNode } from 'preact';
 import { formatSize, shardText } from '../../common/wording.js';
-import type { EntryRange, EntryRow, LogRow } from '../backend/console-messages.js';
+import type { EntryRange, EntryRow, LogRow, MissedOffset } from '../backend/console-messages.js';
 import { reservedLog, rowsMax } from '../backend/console-messages.js';
 import type { Choice, Format } from './data-formats.js';
 import { asHex, asText, formatFor, fromBase64, streamName, visible } from './data-formats.js';
@@ -17,7 +17,7 @@ import { Repeatable, SearchInput } from './search-results.js';
 import { useQuery, useResults } from './server-link.js';
 import { commandLine } from './target-commands.js';
 import { isoTimeOf } from './time-input.js';
-import { Action, Badge, Empty, Fact, Pending, Scroller } from './widgets.js';
+import { Action, Empty, Fact, Pending, Scroller, TailState } from './widgets.js';
 
 /** Keeps the latest entries. They are always consecutive. */
 function withRange(range: EntryRange, previous: EntryRange | undefined): EntryRange {
@@ -50,6 +50,7 @@ export function EntriesPage(
       {find === undefined ? (
         <Entries
           parameters={parameters}
+          hasLeader={log?.state !== 'no leader'}
           takesEntries={log !== undefined && log.space === undefined && !name.endsWith(reservedLog)}
         />
       ) : (
@@ -57,15 +58,16 @@ export function EntriesPage(
           <EntrySearch parameters={parameters} />
         </Repeatable>
       )}
-      <LogCursors rows={cursors.value ?? []} />
+      <LogCursors log={name} rows={cursors.value ?? []} />
     </>
   );
 }
 
 function Entries({
   parameters,
+  hasLeader,
   takesEntries,
-}: Pick<Address, 'parameters'> & { takesEntries: boolean }): VNode {
+}: Pick<Address, 'parameters'> & { hasLeader: boolean; takesEntries: boolean }): VNode {
   const { name = '', before, time, entry } = parameters;
   // A link that names only an entry opens the list there.
   const from = parameters['from'] ?? ((before ?? time) === undefined ? entry : undefined);
@@ -79,7 +81,10 @@ function Entries({
   const searchFrom = (from ?? time) === undefined ? undefined : range?.from;
   return (
     <section class="card fill">
-      <Toolbar range={range} isLive={isLive} format={format} searchFrom={searchFrom} />
+      <Toolbar range={range} isLive={isLive} format={format} searchFrom={searchFrom}>
+        {isLive && <TailState of={loading} hasLeader={hasLeader} />}
+      </Toolbar>
+      {range?.missed && <PositionNotice missed={range.missed} hasNext={range.entries.length > 0} />}
       <div class="panes">
         <Scroller follows={isLive} page={range?.to} toEnd={before !== undefined} selected={entry}>
           {!isValid && <Empty title="Invalid time">{timeAdvice()}</Empty>}
@@ -104,6 +109,25 @@ function Entries({
         {entry !== undefined && <EntryPane key={entry} parameters={parameters} />}
       </div>
     </section>
+  );
+}
+
+function PositionNotice({ missed, hasNext }: { missed: MissedOffset; hasNext: boolean }): VNode {
+  const { offset, inside, isRemoved } = missed;
+  return (
+    <p class="position" role="note">
+      {inside !== undefined ? (
+        <>
+          Offset {offset} is inside the entry at{' '}
+          <a href={linkToPosition({ from: inside, entry: inside })}>{inside}</a>.
+        </>
+      ) : isRemoved ? (
+        `Offset ${offset} has been removed from the log.`
+      ) : (
+        `No entry starts at offset ${offset}.`
+      )}{' '}
+      {hasNext ? 'The list opens at the next entry.' : 'No entry follows it yet.'}
+    </p>
   );
 }
 
@@ -137,7 +161,10 @@ interface RangeProps<Range> {
 }
 
 function Toolbar(
-  props: RangeProps<EntryRange | undefined> & { searchFrom: number | undefined },
+  props: RangeProps<EntryRange | undefined> & {
+    searchFrom: number | undefined;
+    children: ComponentChildren;
+  },
 ): VNode {
   const { range, isLive, format, searchFrom } = props;
   return (
@@ -170,7 +197,7 @@ function Toolbar(
         }}
       />
       <SearchInput linkFor={(text) => linkToEntrySearch(text, searchFrom)} />
-      <span class="grow">{isLive && range && <Badge tone="good">following</Badge>}</span>
+      <span class="grow">{props.children}</span>
       <FormatChoice format={format} />
     </div>
   );

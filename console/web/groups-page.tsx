@@ -10,7 +10,7 @@ import { linkTo } from './page-address.js';
 import { useQuery } from './server-link.js';
 import { commandLine } from './target-commands.js';
 import type { Tone } from './widgets.js';
-import { Badge, Empty, Fact, Pending } from './widgets.js';
+import { Badge, Empty, Fact, Pending, Table } from './widgets.js';
 
 const stateTones: Readonly<Record<GroupState, Tone>> = {
   unavailable: 'critical',
@@ -67,7 +67,7 @@ export function GroupsPage(): VNode {
 
 function GroupTable({ groups }: { groups: readonly GroupRow[] }): VNode {
   return (
-    <table aria-label="Groups">
+    <Table label="Groups">
       <thead>
         <tr>
           <th>Group</th>
@@ -100,7 +100,7 @@ function GroupTable({ groups }: { groups: readonly GroupRow[] }): VNode {
           </tr>
         ))}
       </tbody>
-    </table>
+    </Table>
   );
 }
 
@@ -155,7 +155,7 @@ function Details({ group }: { group: GroupDetails }): VNode {
 
 function FailureTable({ failures }: { failures: readonly FailureRow[] }): VNode {
   return (
-    <table class="failures" aria-label="Failures">
+    <Table class="failures" label="Failures">
       <thead>
         <tr>
           <th>Stream and offset</th>
@@ -191,7 +191,7 @@ function FailureTable({ failures }: { failures: readonly FailureRow[] }): VNode 
           </tr>
         ))}
       </tbody>
-    </table>
+    </Table>
   );
 }
 

@@ -10,7 +10,7 @@ import { linkTo } from './page-address.js';
 import { Concealed, Repair } from './record-widgets.js';
 import { useQuery } from './server-link.js';
 import { commandLine } from './target-commands.js';
-import { Empty, Fact, Pending } from './widgets.js';
+import { Empty, Fact, Pending, Table } from './widgets.js';
 
 export function KeysPage({ parameters }: Pick<Address, 'parameters'>): VNode {
   const { prefix = '', after } = parameters;
@@ -39,7 +39,7 @@ function expiryText({ ttlMs }: KeyView): string {
 
 function KeyTable({ keys }: { keys: readonly KeyView[] }): VNode {
   return (
-    <table aria-label="Keys">
+    <Table label="Keys">
       <thead>
         <tr>
           <th>Key</th>
@@ -64,7 +64,7 @@ function KeyTable({ keys }: { keys: readonly KeyView[] }): VNode {
           </tr>
         ))}
       </tbody>
-    </table>
+    </Table>
   );
 }
 

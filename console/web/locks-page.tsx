@@ -6,7 +6,7 @@ import { duration } from './display-units.js';
 import { PagedList, PrefixInput } from './list-controls.js';
 import type { Address } from './page-address.js';
 import { useQuery } from './server-link.js';
-import { Badge } from './widgets.js';
+import { Badge, Table } from './widgets.js';
 
 export function LocksPage({ parameters }: Pick<Address, 'parameters'>): VNode {
   const { prefix = '', after } = parameters;
@@ -38,7 +38,7 @@ export function LocksPage({ parameters }: Pick<Address, 'parameters'>): VNode {
 
 function LockTable({ locks }: { locks: readonly LockView[] }): VNode {
   return (
-    <table class="locks" aria-label="Locks">
+    <Table class="locks" label="Locks">
       <thead>
         <tr>
           <th>Lock</th>
@@ -78,7 +78,7 @@ function LockTable({ locks }: { locks: readonly LockView[] }): VNode {
           )}
         </tbody>
       ))}
-    </table>
+    </Table>
   );
 }
 

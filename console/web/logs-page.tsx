@@ -1,10 +1,11 @@
 /** The list of logs. */
 import type { VNode } from 'preact';
 import type { ConsumerRow } from '../../client/checks/consumer-rows.js';
-import { logFlags } from '../../client/consume/cursor-commands.js';
+import { shownOffset } from '../../client/checks/consumer-rows.js';
 import { formatSize, shardText } from '../../common/wording.js';
 import type { LogRow, Overview } from '../backend/console-messages.js';
 import { reservedLog } from '../backend/console-messages.js';
+import { ConsumerProblem } from './cursor-table.js';
 import { streamName, visibleName } from './data-formats.js';
 import { absent, duration, timeToSeconds } from './display-units.js';
 import { linkTo } from './page-address.js';
@@ -12,7 +13,7 @@ import { retentionSummary } from './reclaiming.js';
 import { useQuery } from './server-link.js';
 import { commandLine, withTarget } from './target-commands.js';
 import type { Tone } from './widgets.js';
-import { Badge } from './widgets.js';
+import { Badge, Table } from './widgets.js';
 
 export function logTitle(name: string): string {
   if (name === reservedLog) return 'Streams, keys and jobs';
@@ -81,7 +82,7 @@ export function Placement({ log: { replicas, leader } }: { log: LogRow }): VNode
 function SpaceTable({ logs }: { logs: readonly LogRow[] }): VNode {
   return (
     <section class="card">
-      <table aria-label="Disk space">
+      <Table label="Disk space">
         <thead>
           <tr>
             <th>Disk space</th>
@@ -109,17 +110,14 @@ function SpaceTable({ logs }: { logs: readonly LogRow[] }): VNode {
               ),
           )}
         </tbody>
-      </table>
+      </Table>
     </section>
   );
 }
 
 function ConsumerLine({ row }: { row: ConsumerRow }): VNode {
-  const { log, name, offset, lagBytes, oldestWaitMs, holder, failure, firstOffset } = row;
+  const { log, name, lagBytes, oldestWaitMs, holder, failure, firstOffset } = row;
   const hasMissed = firstOffset !== undefined;
-  const command = (verb: string, ...operands: string[]): VNode => (
-    <code>{commandLine(`cursors ${verb}`, [name, ...operands], logFlags(row))}</code>
-  );
   return (
     <>
       <tr>
@@ -128,34 +126,13 @@ function ConsumerLine({ row }: { row: ConsumerRow }): VNode {
         <td class="name short">
           {holder === undefined ? absent : visibleName(holder.process ?? 'unknown')}
         </td>
-        <td class="number mono">{offset}</td>
+        <td class="number mono">{shownOffset(row)}</td>
         <td class="number">
           {hasMissed ? <Badge tone="critical">missed data</Badge> : formatSize(lagBytes)}
         </td>
         <td class="number">{lagBytes === 0 || hasMissed ? absent : duration(oldestWaitMs)}</td>
       </tr>
-      {hasMissed && (
-        <tr>
-          <td colSpan={6} class="prose">
-            <p>
-              Entries were removed before it read them. To continue without them, run{' '}
-              {command('set', 'start')}.
-            </p>
-          </td>
-        </tr>
-      )}
-      {!hasMissed && failure !== undefined && (
-        <tr>
-          <td colSpan={6} class="prose">
-            <p>
-              <Badge tone="warning">attempt {failure.attempts} failed</Badge>{' '}
-              {visibleName(failure.error)}
-              <br />
-              See {command('show')}, and fix the cause or run {command('skip')}.
-            </p>
-          </td>
-        </tr>
-      )}
+      <ConsumerProblem cursor={row} hasMissed={hasMissed} failure={failure} columns={6} />
     </>
   );
 }
@@ -166,7 +143,7 @@ function ConsumerTable(): VNode {
     <>
       {rows.length > 0 && (
         <section class="card">
-          <table aria-label="Consumers">
+          <Table label="Consumers">
             <thead>
               <tr>
                 <th>Consumer</th>
@@ -182,7 +159,7 @@ function ConsumerTable(): VNode {
                 <ConsumerLine key={`${row.log ?? ''} ${row.name}`} row={row} />
               ))}
             </tbody>
-          </table>
+          </Table>
         </section>
       )}
       {rows.length > 0 && (
@@ -223,7 +200,7 @@ export function LogsPage({ overview: { logs, nodes } }: { overview: Overview }):
         </div>
       )}
       <section class="card">
-        <table aria-label="Logs">
+        <Table label="Logs">
           <thead>
             <tr>
               <th>Log</th>
@@ -262,7 +239,7 @@ export function LogsPage({ overview: { logs, nodes } }: { overview: Overview }):
               </tr>
             ))}
           </tbody>
-        </table>
+        </Table>
       </section>
       <ConsumerTable />
       {logs.some(({ space }) => space !== undefined) && <SpaceTable logs={logs} />}

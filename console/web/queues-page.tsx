@@ -12,7 +12,7 @@ import { useQuery } from './server-link.js';
 import { queueName } from '../../common/wording.js';
 import { commandLine } from './target-commands.js';
 import type { Tone } from './widgets.js';
-import { Badge, Empty } from './widgets.js';
+import { Badge, Empty, Table } from './widgets.js';
 
 interface StateView {
   readonly title: string;
@@ -64,7 +64,7 @@ function firstState({ counts }: QueueSummary): string {
 
 function QueueTable({ queues }: { queues: readonly QueueSummary[] }): VNode {
   return (
-    <table aria-label="Queues">
+    <Table label="Queues">
       <thead>
         <tr>
           <th>Queue</th>
@@ -105,7 +105,7 @@ function QueueTable({ queues }: { queues: readonly QueueSummary[] }): VNode {
           </tr>
         ))}
       </tbody>
-    </table>
+    </Table>
   );
 }
 
@@ -159,7 +159,7 @@ function JobTable(props: { queue: string; state: string; jobs: readonly JobLine[
   const [timeTitle, timeField] = states.get(state)?.time ?? added;
   const hasReasons = jobs.some(({ failedReason }) => failedReason);
   return (
-    <table aria-label="Jobs">
+    <Table label="Jobs">
       <thead>
         <tr>
           <th>ID</th>
@@ -184,6 +184,6 @@ function JobTable(props: { queue: string; state: string; jobs: readonly JobLine[
           </tr>
         ))}
       </tbody>
-    </table>
+    </Table>
   );
 }

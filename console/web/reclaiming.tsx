@@ -4,9 +4,10 @@ import { formatSize, retentionText } from '../../common/wording.js';
 import { isProtected, isTombstoneName, machineCursors } from '../../proto/protective-cursors.js';
 import type { CursorRow, LogRow } from '../backend/console-messages.js';
 import { recordsMachine } from '../backend/console-messages.js';
+import { Cursors } from './cursor-table.js';
 import { visibleName } from './data-formats.js';
 import { commandLine, withTarget } from './target-commands.js';
-import { Cursors } from './widgets.js';
+import { Table } from './widgets.js';
 
 const builtInMachines: ReadonlyMap<string, string> = new Map([
   ['streams', 'Streams and consumer groups'],
@@ -55,15 +56,15 @@ export function Reclaiming({ log }: { log: LogRow }): VNode | null {
 }
 
 /** The cursor of a machine stays at its last snapshot, so its distance from the end is not a lag. */
-export function LogCursors({ rows }: { rows: readonly CursorRow[] }): VNode {
+export function LogCursors({ log, rows }: { log: string; rows: readonly CursorRow[] }): VNode {
   const kept = rows.filter(({ name }) => isProtected(name));
   const consumers = rows.filter(({ name }) => !isProtected(name) && !isTombstoneName(name));
   return (
     <>
-      <Cursors title="Cursor" rows={consumers} />
+      <Cursors title="Cursor" rows={consumers} log={log || null} />
       {kept.length > 0 && (
         <section class="card cursors">
-          <table aria-label="State machines">
+          <Table label="State machines">
             <thead>
               <tr>
                 <th>State kept in this log</th>
@@ -87,7 +88,7 @@ export function LogCursors({ rows }: { rows: readonly CursorRow[] }): VNode {
                 </tr>
               ))}
             </tbody>
-          </table>
+          </Table>
         </section>
       )}
     </>

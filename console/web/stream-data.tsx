@@ -16,7 +16,7 @@ import { linkWith } from './page-address.js';
 import { SearchInput } from './search-results.js';
 import type { Loading } from './server-link.js';
 import { useResults } from './server-link.js';
-import { Action, Badge, Empty, Pending, Scroller } from './widgets.js';
+import { Action, Empty, Pending, Scroller, TailState } from './widgets.js';
 
 export type StreamProps = Pick<Address, 'parameters'> & { readonly stream: StreamDetails };
 
@@ -72,9 +72,7 @@ export function Following({ stream, parameters }: StreamProps): VNode {
         </button>
         <Pager range={loading.value} tail={isPaused ? stream.nextOffset : undefined} />
         <SearchInput linkFor={linkToStreamSearch} />
-        <span class="grow">
-          {!isPaused && !stream.closed && <Badge tone="good">following</Badge>}
-        </span>
+        <span class="grow">{!isPaused && !stream.closed && <TailState of={loading} />}</span>
         <FormatChoice format={format} />
       </div>
       <Scroller follows>

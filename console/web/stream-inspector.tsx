@@ -2,6 +2,7 @@
 import type { VNode } from 'preact';
 import { formatSize } from '../../common/wording.js';
 import type { StreamDetails } from '../backend/console-messages.js';
+import { Cursors } from './cursor-table.js';
 import { streamName, visible } from './data-formats.js';
 import { duration, timestamp } from './display-units.js';
 import type { Address } from './page-address.js';
@@ -11,7 +12,7 @@ import { useQuery } from './server-link.js';
 import { Browsing, Following } from './stream-data.js';
 import { StreamMatches } from './stream-matches.js';
 import { StreamState } from './streams-page.js';
-import { Cursors, Fact, Pending } from './widgets.js';
+import { Fact, Pending } from './widgets.js';
 
 export function StreamInspector({ parameters }: Pick<Address, 'parameters'>): VNode {
   const { path = '', from, before, find, start, skip } = parameters;

@@ -8,7 +8,7 @@ import { PrefixInput } from './list-controls.js';
 import type { Address } from './page-address.js';
 import { linkTo, linkWith } from './page-address.js';
 import { useQuery } from './server-link.js';
-import { Action, Badge, Empty, Pending } from './widgets.js';
+import { Action, Badge, Empty, Pending, Table } from './widgets.js';
 
 export function StreamState({ stream: { closed } }: { stream: StreamRow }): VNode {
   return closed ? <Badge tone="neutral">closed</Badge> : <Badge tone="good">open</Badge>;
@@ -65,7 +65,7 @@ export function StreamsPage(
 function StreamTable({ streams }: { streams: readonly ListedRow[] }): VNode {
   const hasShards = streams.some(({ shard }) => shard !== undefined);
   return (
-    <table aria-label="Streams">
+    <Table label="Streams">
       <thead>
         <tr>
           <th>Path</th>
@@ -94,7 +94,7 @@ function StreamTable({ streams }: { streams: readonly ListedRow[] }): VNode {
           </tr>
         ))}
       </tbody>
-    </table>
+    </Table>
   );
 }
 

@@ -1,11 +1,9 @@
 /** Elements that several views share. */
 import type { ComponentChildren, VNode } from 'preact';
 import { useLayoutEffect, useRef } from 'preact/hooks';
-import { formatSize } from '../../common/wording.js';
-import type { CursorRow } from '../backend/console-messages.js';
 import { visible } from './data-formats.js';
 import type { Loading } from './server-link.js';
-import { absent, duration } from './display-units.js';
+import { link } from './server-link.js';
 
 interface Parent {
   readonly children?: ComponentChildren;
@@ -118,42 +116,29 @@ export function Scroller({ follows, page, toEnd, selected, children }: ScrollerP
   );
 }
 
-export function Cursors({
-  title,
-  rows,
-}: {
-  title: string;
-  rows: readonly CursorRow[];
-}): VNode | null {
-  if (rows.length === 0) return null;
+/** On a narrow screen, each row becomes a block without sideways scrolling, whose cells repeat the titles of their columns. */
+export function Table(props: Parent & { label: string; class?: string }): VNode {
+  const table = useRef<HTMLTableElement>(null);
+  useLayoutEffect(() => {
+    const [head, ...rows] = Array.from(table.current?.rows ?? []);
+    for (const { cells } of rows)
+      for (const cell of Array.from(cells))
+        cell.dataset['title'] =
+          cell.colSpan > 1 ? '' : (head?.cells[cell.cellIndex]?.textContent ?? '');
+  });
   return (
-    <section class="card cursors">
-      <table aria-label={`${title}s`}>
-        <thead>
-          <tr>
-            <th>{title}</th>
-            <th class="number">Offset</th>
-            <th class="number">Lag</th>
-            {rows[0]?.oldestWaitMs !== undefined && <th class="number">Oldest wait</th>}
-          </tr>
-        </thead>
-        <tbody>
-          {rows.map(({ name, offset, lagBytes, oldestWaitMs, hasMissed }) => (
-            <tr key={name}>
-              <td class="name">{visible(name)}</td>
-              <td class="number mono">{offset}</td>
-              <td class="number">
-                {hasMissed ? <Badge tone="critical">missed data</Badge> : formatSize(lagBytes)}
-              </td>
-              {oldestWaitMs !== undefined && (
-                <td class="number">
-                  {lagBytes === 0 || hasMissed ? absent : duration(oldestWaitMs)}
-                </td>
-              )}
-            </tr>
-          ))}
-        </tbody>
-      </table>
-    </section>
+    <table class={`stacking ${props.class ?? ''}`} aria-label={props.label} ref={table}>
+      {props.children}
+    </table>
   );
+}
+
+/** Says "following" only while new data can reach the page. */
+export function TailState(props: { of: Loading<unknown>; hasLeader?: boolean }): VNode | null {
+  const { value, failure } = props.of;
+  if (link.state.phase !== 'connected') return <Badge tone="critical">disconnected</Badge>;
+  if (failure !== undefined && !failure.isTemporary) return <Badge tone="critical">stopped</Badge>;
+  if (props.hasLeader === false) return <Badge tone="critical">waiting for a leader</Badge>;
+  if (failure !== undefined || link.isOutdated) return <Badge tone="warning">retrying</Badge>;
+  return value === undefined ? null : <Badge tone="good">following</Badge>;
 }

@@ -81,6 +81,12 @@ t.test('a stuck consumer is a problem, cannot be tailed, and is repaired as advi
     String(status.stdout),
     /of log orders has failed at offset \d+ in attempt \d+: Error: cannot send bad/,
   );
+  const [, failedAt] = /has failed at offset (\d+)/.exec(String(status.stdout)) ?? [];
+  for (const args of [['status'], ['cursors'], ['cursors', '--log', 'orders']]) {
+    const text = String((await shell.run(args)).stdout);
+    t.match(text, new RegExp(`(orders|  ) +${failedAt}  `), `the offset in ${args.join(' ')}`);
+    t.match(text, new RegExp(`cannot send bad.* --offset ${failedAt} --log orders`));
+  }
 
   const tail = await shell.run(['tail', '--log', 'orders', '--cursor', name]);
   t.same([tail.status, String(tail.stdout)], [6, '']);

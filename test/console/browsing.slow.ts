@@ -10,7 +10,7 @@ import { failOn } from '../streams/failed-groups.js';
 import { withoutBrowser as skip } from '../support/browser.js';
 import { until } from '../support/embedded-cluster.js';
 import { temporaryDirectory } from '../support/temporary.js';
-import { Screens, serveConsole, untilInView } from './console-page.js';
+import { markup, Screens, serveConsole, untilInView } from './console-page.js';
 
 interface Site {
   readonly app: Application;
@@ -83,6 +83,11 @@ async function namesAreReadable(t: Test, { app, screens }: Site): Promise<void> 
   }
 }
 
+/** The texts of the table cells that extend beyond the window. */
+const cellsOutside = `[...document.querySelectorAll('main tbody tr > *')]
+  .filter((cell) => cell.getBoundingClientRect().right > innerWidth)
+  .map((cell) => cell.textContent)`;
+
 async function longNamesWrap(t: Test, { app, screens }: Site): Promise<void> {
   const { streams, keys, client } = app.loglog;
   const long = 'w'.repeat(60);
@@ -102,6 +107,7 @@ async function longNamesWrap(t: Test, { app, screens }: Site): Promise<void> {
       const tooWide = boxes.filter((box) => Number(box?.width) > width - 20);
       t.same(tooWide, [], view);
       t.equal(await page.evaluate('document.documentElement.scrollWidth'), width, view);
+      if (width < 800) t.same(await page.evaluate(cellsOutside), [], view);
     });
   }
 }
@@ -382,9 +388,52 @@ async function impossibleTimesAreRefused(t: Test, { screens }: Site): Promise<vo
   await screens.untilText('Invalid time');
 }
 
+async function stuckConsumerIsRepaired(t: Test, { app, screens }: Site): Promise<void> {
+  await app.loglog.client.logs.create('stuck');
+  const log = app.loglog.client.log('stuck');
+  await log.append('good');
+  const { offset } = await log.append('bad');
+  await log.append('later');
+  let hasFailed = false;
+  const worker = await log.consume('mailer', { onError: () => (hasFailed = true) }, ({ data }) => {
+    if (String(data) === 'bad') throw new Error(`refused ${markup}`);
+  });
+  await until('the failure', () => hasFailed);
+  await worker.close();
+  const commands = new Set<string | undefined>();
+  for (const view of ['logs', 'log?name=stuck', 'cluster'])
+    await screens.visit(view, async (page) => {
+      await page.getByText(`refused ${markup}`).waitFor();
+      const text = await page.locator('main').innerText();
+      commands.add(/loglog (cursors skip .*? --data [\w/.-]*\w)/.exec(text)?.[1]);
+      const cells = page.getByRole('row', { name: /^mailer/ }).locator('.mono');
+      if (view === 'cluster') t.match(await mainText(page), `at offset ${offset} `);
+      else t.equal(await cells.textContent(), `${offset}`, view);
+    });
+  t.equal(commands.size, 1, 'all pages suggest the same command');
+  const skipEntry = () => new Shell().run(String([...commands][0]).split(' '));
+  t.equal((await skipEntry()).status, 0);
+  t.match((await skipEntry()).stderr, 'nothing was skipped', 'a second time');
+}
+
+async function offsetInsideIsExplained(t: Test, { app, screens }: Site): Promise<void> {
+  const { offset } = await app.loglog.client.append(['containing', 'next']);
+  await screens.visit('log', async (page) => {
+    await submit(page, 'Go to offset or time', `${offset + 2}`);
+    const notice = page.getByRole('note');
+    t.equal(
+      await notice.textContent(),
+      `Offset ${offset + 2} is inside the entry at ${offset}. The list opens at the next entry.`,
+    );
+    await notice.getByRole('link').click();
+    await page.locator('aside pre', { hasText: 'containing' }).waitFor();
+    await notice.waitFor({ state: 'detached' });
+  });
+}
+
 const tasks: Readonly<Record<string, (t: Test, site: Site) => Promise<void>>> = {
   'the names of streams are readable': namesAreReadable,
-  'long names wrap': longNamesWrap,
+  'long names wrap, and no table scrolls sideways on a phone': longNamesWrap,
   'search fields keep every character': typingIsKept,
   'paging shows every message of a stream once': streamIsPaged,
   'a stream of over 4 MiB shows its newest data': longStreamShowsItsEnd,
@@ -395,6 +444,8 @@ const tasks: Readonly<Record<string, (t: Test, site: Site) => Promise<void>>> = 
   'a log shows its times, and a linked entry with its row': entriesAreInView,
   'a search finds copied text, and states its range': searchesAreClear,
   'previews and parts have whole characters': charactersAreWhole,
+  'a stuck consumer has one offset, and its command skips one entry': stuckConsumerIsRepaired,
+  'an offset inside an entry is explained': offsetInsideIsExplained,
   'an impossible time is refused': impossibleTimesAreRefused,
 };
 

@@ -90,6 +90,16 @@ export class Screens {
     });
   }
 
+  /** Opens each view in a further tab of each screen. */
+  openTabs(views: readonly string[]): Promise<Page[]> {
+    const openTab = async ({ page }: OpenPage, view: string): Promise<Page> => {
+      const tab = await page.context().newPage();
+      await tab.goto(`${this.#url}#/${view}`);
+      return tab;
+    };
+    return Promise.all(this.#opened.flatMap((each) => views.map((view) => openTab(each, view))));
+  }
+
   /** Waits until both pages show the text below the header. */
   untilText(text: string | RegExp): Promise<void> {
     return this.each((page) => page.locator('main').getByText(text).first().waitFor());

@@ -117,7 +117,7 @@ t.test('the console of a development cluster', { skip }, async (t) => {
     await page.getByLabel('Consumers').getByText(`refused ${markup}`).waitFor();
     await page
       .getByLabel('Consumers')
-      .getByText('loglog cursors skip mailer --log orders')
+      .getByText(`loglog cursors skip mailer --offset ${offset} --log orders`)
       .waitFor();
     t.equal(await page.locator('main script, main img').count(), 0);
     await worker.close();
@@ -315,7 +315,8 @@ t.test('serve --console requires the read permission, and reconnects', { skip },
   await signIn('reader-token');
   await untilLast(page, 'confidential');
   await cluster.killNodes(['n1']);
-  await page.getByText('Disconnected').waitFor();
+  await page.getByRole('alert').getByText('Disconnected').waitFor();
+  t.equal(await page.locator('.toolbar .badge').textContent(), 'disconnected');
   await cluster.restart('n1');
   await client.append('later');
   await untilLast(page, 'later');

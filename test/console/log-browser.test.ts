@@ -43,6 +43,7 @@ t.test('paging in either direction shows every entry once, also after a trim', a
       await until('the trim', async () => (await cluster.node('n1').status()).firstOffset > 0);
     }
     const stored = (await storedOffsets()).join();
+    t.equal((await rangeAt({ from: 1 })).missed?.isRemoved, isTrimmed);
     let range = await rangeAt({ from: 0 });
     const forwards = offsetsOf(range);
     while (!range.isLast) forwards.push(...offsetsOf((range = await rangeAt({ from: range.to }))));
@@ -104,4 +105,17 @@ t.test('a search starts where a trimmed log does, and can be cancelled', async (
   cancellation.abort();
   await t.rejects(search.next(), { code: 'CANCELLED' });
   await t.rejects(browser.search('', 0).next(), { code: 'INVALID_ARGUMENT' });
+});
+
+t.test('a range says why it does not begin at the requested offset', async (t) => {
+  const { offset: first } = await client.append('first');
+  const { offset: last, end } = await client.append('last');
+  const missedAt = async (from: number) => (await rangeAt({ from })).missed;
+  for (const from of [0, first, last, end]) t.equal(await missedAt(from), undefined);
+  for (const [offset, inside] of [
+    [first + 1, first],
+    [last - 1, undefined],
+    [end - 1, last],
+  ] as const)
+    t.same(await missedAt(offset), { offset, inside, isRemoved: false });
 });

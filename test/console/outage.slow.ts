@@ -11,10 +11,11 @@ import { Screens, serveConsole } from './console-page.js';
 const program = `
   import { open } from ${JSON.stringify(new URL('../../index.js', import.meta.url).href)};
   const [directory, listen, lock] = process.argv.slice(1);
-  const { client, locks } = await open({ directory, listen, clusterName: 'shop' });
+  const { client, locks, streams } = await open({ directory, listen, clusterName: 'shop' });
   if (lock === 'first-lock') {
     await client.append(Buffer.alloc(5000));
     await client.logs.create('orders');
+    await streams.create('chat');
     await client.log('orders').append(Buffer.alloc(9000));
   }
   await locks.request(lock, () => new Promise(() => console.log('ready')));
@@ -40,6 +41,10 @@ t.test('the console marks the last known state, and recovers', { skip }, async (
   await screens.visit('logs', (page) =>
     page.getByRole('row', { name: /^orders .* KiB/ }).waitFor(),
   );
+  const tails = await screens.openTabs(['log?name=orders', 'stream?path=chat']);
+  const untilTails = (state: RegExp): Promise<unknown> =>
+    Promise.all(tails.map((tab) => tab.locator('.toolbar .badge').getByText(state).waitFor()));
+  await untilTails(/^following$/);
   await screens.visit('locks');
   await screens.untilText('first-lock');
   await kill();
@@ -56,7 +61,10 @@ t.test('the console marks the last known state, and recovers', { skip }, async (
     await page.locator('.stale').getByText('first-lock').waitFor();
   });
 
+  await untilTails(/^(waiting for a leader|retrying)$/);
+
   await start('second-lock');
+  await untilTails(/^following$/);
   await screens.untilText('second-lock');
   await screens.each((page) => page.getByText('last known state').waitFor({ state: 'detached' }));
   await screens.visit('logs', (page) => page.getByRole('row', { name: /^orders ready/ }).waitFor());

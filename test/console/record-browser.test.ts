@@ -70,11 +70,10 @@ t.test('pages are bounded, and together list everything once', async (t) => {
     (after) => browser.locks({ prefix: 'a/', after }),
     ({ name }) => name,
   );
-  for (const prefix of ['a/', 'bull:a/'])
-    await check(
-      (after) => browser.queues({ prefix, after }),
-      ({ name }) => queueName(name),
-    );
+  await check(
+    (after) => browser.queues({ prefix: 'a/', after }),
+    ({ name }) => queueName(name),
+  );
   await check(
     (after) => browser.queues({ prefix: 'other:', after }),
     ({ name }) => queueName(name),
@@ -92,6 +91,25 @@ t.test('pages are bounded, and together list everything once', async (t) => {
     browser.jobValue({ queue: 'other:work', id: '1', field: 'options', at: 0 }),
     invalid,
   );
+});
+
+t.test('a prefix matches the names of queues as they are shown', async (t) => {
+  const { site, browser } = await start();
+  const stored = ['bull:mail', 'bull:orders', 'bull:eu:mail', 'other:work', 'bank:fees'];
+  await site.run(site.outside().add(...stored.map((queue) => ({ queue }))));
+  for (const prefix of ['', 'b', 'bull:', 'bull:m', 'e', 'm', 'o', 'other:', 'x']) {
+    const pages = await site.run(pagesOf((after) => browser.queues({ prefix, after })));
+    t.same(
+      pages.map((page) => page.map(({ name }) => queueName(name)).sort()),
+      [
+        stored
+          .map(queueName)
+          .filter((name) => name.startsWith(prefix))
+          .sort(),
+      ],
+      `prefix '${prefix}'`,
+    );
+  }
 });
 
 t.test('a value is sent only when it is opened, also from the log', async (t) => {

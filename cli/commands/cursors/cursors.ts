@@ -1,7 +1,9 @@
 /** `loglog cursors`: lists the named cursors and their lag, and repairs consumers. */
 import { Command } from 'commander';
+import { consumerFindings } from '../../../client/checks/consumer-findings.js';
 import { consumersIn, logNamesOf } from '../../../client/checks/consumer-lags.js';
-import type { Consumers } from '../../../client/checks/consumer-rows.js';
+import type { ConsumerRow, Consumers } from '../../../client/checks/consumer-rows.js';
+import { shownOffset } from '../../../client/checks/consumer-rows.js';
 import type { Client } from '../../../index.js';
 import { machineLogName } from '../../../proto/machine-log.js';
 import { isConsumerCursor } from '../../../proto/protective-cursors.js';
@@ -17,6 +19,7 @@ import {
 } from '../../shared/command-options.js';
 import { consumerLines, lagCells } from '../../shared/consumer-table.js';
 import { formatTable, printResult, warn } from '../../shared/output.js';
+import { withNamedTarget } from '../../shared/suggested-command.js';
 import { removeSubcommand, setSubcommand, showSubcommand, skipSubcommand } from './repair.js';
 
 /** As in `loglog status`. A named log that is down would otherwise delay the list by the whole timeout of a call. */
@@ -52,7 +55,14 @@ function listCommand(): Command {
         const own = cursors
           .filter(({ name }) => isConsumerCursor(name))
           .map((cursor) => ({ log: options.log ?? null, ...cursor }));
-        const rows = cursors.map((each) => [each.name, `${each.offset}`, ...lagCells(each)]);
+        const failing = options.json ? [] : await failingIn(client, options);
+        const rows = cursors.map((each) => {
+          const offset = shownOffset(failing.find(({ name }) => name === each.name) ?? each);
+          return [each.name, `${offset}`, ...lagCells(each)];
+        });
+        const errors = [...failing, ...others.rows.filter(({ failure }) => failure)]
+          .flatMap(consumerFindings)
+          .map(({ text }) => withNamedTarget(text));
         if (options.json && others.unchecked.length > 0)
           warn(`the consumers of these logs are unknown: ${others.unchecked.join(', ')}`);
         await printResult(
@@ -60,9 +70,19 @@ function listCommand(): Command {
           { cursors, consumers: [...own, ...others.rows] },
           ...formatTable([['name', 'offset', 'lag', 'oldest wait'], ...rows]),
           ...consumerLines(others),
+          ...(errors.length === 0 ? [] : ['', ...errors]),
         );
       }),
     );
+}
+
+/** The consumers of the client's log that report an error. */
+async function failingIn(
+  client: Client,
+  { log, timeout = callTimeoutMs }: ClusterOptions,
+): Promise<ConsumerRow[]> {
+  const { rows } = await consumersIn(client, [null], timeout);
+  return rows.filter(({ failure }) => failure).map((row) => ({ ...row, log: log ?? null }));
 }
 
 /** `log` is set for the cursor of a state machine that is listed among those of the default log. */

@@ -1,9 +1,14 @@
 /** `loglog cursors show`, `skip`, `set` and `remove`: inspects and repairs one consumer, also while it runs. */
 import type { Command } from 'commander';
 import { Option } from 'commander';
+import { shownOffset } from '../../../client/checks/consumer-rows.js';
 import { checkConsumerName } from '../../../client/consume/consume-options.js';
 import type { NamedCursor } from '../../../client/consume/cursor-commands.js';
-import { cursorCommand, missedEntries } from '../../../client/consume/cursor-commands.js';
+import {
+  cursorCommand,
+  missedEntries,
+  skipCommand,
+} from '../../../client/consume/cursor-commands.js';
 import type { ConsumerDetails } from '../../../client/consume/cursor-repair.js';
 import type { Placement } from '../../../client/consume/new-cursor.js';
 import { internal } from '../../../client/internal.js';
@@ -135,11 +140,11 @@ function detailLines(
   next: Entry | undefined,
   unreadable: LogLogError | undefined,
 ): string[] {
-  const { name, offset, lagBytes, oldestWaitMs, holder, failure, firstOffset } = found;
+  const { name, lagBytes, oldestWaitMs, holder, failure, firstOffset } = found;
   const lag = `${formatSize(lagBytes)}, waiting for ${formatElapsed(oldestWaitMs)}`;
   const rows = [
     ['cursor', name],
-    ['offset', `${offset}`],
+    ['offset', `${shownOffset(found)}`],
     ['lag', lagBytes === 0 ? 'none' : lag],
     [
       'holder',
@@ -157,7 +162,9 @@ function detailLines(
   else if (failure !== undefined && next !== undefined)
     lines.push(
       '',
-      withNamedTarget(`fix the cause, or skip the entry with ${skipAt(target, next)}`),
+      withNamedTarget(
+        `fix the cause, or skip the entry with ${skipCommand(target.cursor, next.offset)}`,
+      ),
     );
   return lines;
 }
@@ -167,12 +174,12 @@ function entryText({ offset, time, data }: Entry): string {
   return `offset ${offset}, ${time.toISOString()}: ${data.toString('utf8', 0, previewBytesMax)}${rest}`;
 }
 
-function skipAt({ cursor }: Target, { offset }: Entry): string {
-  return cursorCommand('skip', cursor, [], ['--offset', `${offset}`]);
-}
-
 export function skipSubcommand(): Command {
-  return subcommand('skip', 'move a consumer past its next entry', 'loglog cursors skip mailer')
+  return subcommand(
+    'skip',
+    'move a consumer past its next entry',
+    'loglog cursors skip mailer --offset 4096',
+  )
     .description(
       'Move a cursor past its next entry, which stays in the log. While a consumer is running and reports no ' +
         'error, the command needs --offset, so that repeating it cannot skip a good entry.',
@@ -213,13 +220,14 @@ async function entryToSkip(
   const refusal = (reason: string) =>
     new LogLogError('CONDITION_FAILED', `nothing was skipped: ${reason}`);
   if (next === undefined) throw refusal(`${title} has no unread entry`);
-  if ((expected ?? next.offset) !== next.offset)
+  // A failed read is reported at the consumer's position, which may precede the header of the entry's batch.
+  if (expected !== undefined && expected !== next.offset && expected !== failure?.offset)
     throw refusal(
       `the next entry of ${title} is at ${next.offset}; see ${cursorCommand('show', cursor)}`,
     );
   if (expected === undefined && holder !== undefined && failure === undefined)
     throw refusal(
-      `the consumer of ${title} reports no error; if its handler hangs, run ${skipAt(target, next)}`,
+      `the consumer of ${title} reports no error; if its handler hangs, run ${skipCommand(cursor, next.offset)}`,
     );
   return next;
 }
