@@ -14,7 +14,6 @@ import { sized, threadAtFullSize } from '../../support/sizes.js';
 import { temporaryDirectory } from '../../support/temporary.js';
 import { HostProcess, until } from '../../support/host-process.js';
 import { canMount } from '../../system/nemesis/namespace.js';
-import { readText } from '../../project/repository.js';
 import { contentsOf, UserProcess } from './user-process.js';
 
 /** A node that is writing can notice the loss of its segment before that of the directory. */
@@ -24,16 +23,10 @@ const lost = {
     /was deleted or moved, or its files were replaced|\.segment was deleted, moved or replaced/,
 };
 
-const manualRevert = /^ *(test -d \/mnt\/copy.*)$/m.exec(
-  readText('docs/operations/disasters.md'),
-)?.[1];
-
 /** Each replaces `data` with the contents of `copy`. */
 const replacements = {
   moved: 'mv data old && cp -a copy restored && mv restored data',
-  reverted: String(manualRevert)
-    .replaceAll('/mnt/copy', 'copy')
-    .replaceAll('/var/lib/loglog', 'data'),
+  reverted: 'find data -mindepth 1 -delete && cp -a copy/. data',
 };
 
 /** A directory with the key `before`, and a copy of it. */
@@ -50,7 +43,7 @@ async function site(t: Test) {
     try {
       await promisify(execFile)('sh', ['-c', replacements[how]], { cwd: root });
     } catch (error) {
-      // A running store has changed its files during the deletion. The manual says to repeat the command.
+      // A running store has changed its files during the deletion. An operator would repeat the command.
       if (!/^find: /m.test(String(error)) || (repetitions += 1) > 3) throw error;
       await replace(how);
     }

@@ -1,5 +1,4 @@
 /** The commands of the guides for an application that calls `open`. */
-import { rename } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
 import { deferred } from '../../../common/call-scope.js';
@@ -74,8 +73,8 @@ t.test('inspect, repair, back up and restore', async (t) => {
 
   await shell.run(codeIn('backup.md: Back up', 1)[0]);
   await app.close();
-  await rename(directory, `${directory}.old`);
-  t.match(await shell.run(codeIn('backup.md: Restore', 1)[0]), 'streams: 1, keys: 1, jobs: 42');
+  const restore = codeIn('backup.md: Restore', 4).slice(0, 3).join('');
+  t.match(await shell.run(restore), 'streams: 1, keys: 1, jobs: 42');
 });
 
 t.test('streams over HTTP, with curl', async (t) => {

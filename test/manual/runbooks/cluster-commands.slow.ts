@@ -114,7 +114,7 @@ t.test('a second cluster is set aside, and its entries are exported', async (t) 
   const second = (await ManualShell.create(t, site.directory)).start(repair.commands(3));
   await repair.retry(4);
   await second.kill();
-  await repair.retry(6);
+  await repair.retry(5);
   await site.run('loglog append --frame u32 --file second.u32');
   t.equal(await site.run('loglog cat --frame line --node n1'), 'first\nsecond');
 });

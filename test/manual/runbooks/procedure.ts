@@ -77,13 +77,4 @@ export class Procedure {
     });
     return last.stdout;
   }
-
-  /** Starts a node with exactly the flags of the step's `loglog serve` command. */
-  async serve(step: number, id = 'n1'): Promise<void> {
-    const { flags, directory } = this.#site.node(id);
-    for (const name of Object.keys(flags)) flags[name] = undefined;
-    for (const [, name = '', value] of this.commands(step, id).matchAll(/--([\w-]+) (\S+)/g))
-      flags[name] = value === `${id}/data` ? directory : value;
-    await this.#site.start(id);
-  }
 }

@@ -3,7 +3,9 @@ import { pathToFileURL } from 'node:url';
 import t from 'tap';
 import { atQuickSize } from '../../support/sizes.js';
 import { Deployment } from './deployment.js';
+import { codeIn } from './manual.js';
 import { Procedure } from './procedure.js';
+import { restoreCluster } from './restore-cluster.js';
 
 t.test('named logs', async (t) => {
   const site = await Deployment.start(t, 3);
@@ -60,16 +62,11 @@ t.test('named logs', async (t) => {
   });
 
   await t.test('restore the whole cluster', async (t) => {
-    const restore = new Procedure(t, site, 'backup.md: Restore the cluster');
     await site.run('rm -r backup; loglog backup backup --all');
-    await restore.run(1);
-    await site.killAll();
-    await site.run('rm -r n?/data');
-    await restore.run(3);
-    await restore.serve(4);
-    await restore.retry(5);
-    await restore.retry(6);
-    t.notMatch(await restore.retry(7, /^orders .*n1/m), 'unregistered');
+    await restoreCluster(t, site, 'backup');
+    const logs = await site.run('loglog logs list');
+    t.match(logs, /^orders .*n1/m);
+    t.notMatch(logs, 'unregistered');
     t.equal(await site.run('loglog cat --log orders'), 'first');
   });
 });
@@ -84,34 +81,31 @@ t.test('the archive', async (t) => {
   await site.retry("loglog status | grep 'lag 0 bytes' | grep 'on disk from [1-9]'");
 
   await t.test('restore it', async (t) => {
-    const restore = new Procedure(t, site, 'backup.md: Restore the cluster');
-    restore.values.set('/backup/orders', url).set('serve', `serve --archive ${url}`);
-    await restore.run(1);
-    await site.killAll();
-    await site.run('rm -r n1/data');
-    await restore.run(3);
-    await restore.serve(4);
-    t.match(await restore.retry(5), /last$/);
-    await restore.retry(6);
-    await restore.retry(7);
+    t.match(await restoreCluster(t, site, url, { archive: url }), /last$/);
   });
 
   await t.test('revert to a copy, and move it', async (t) => {
-    const revert = new Procedure(t, site, 'disasters.md: Revert all nodes to copies');
-    revert.values.set('/mnt/copy', 'copy').set('-of orders', '-of orders-2');
+    const [putBack = ''] = codeIn('disasters.md: File system snapshots', 1);
+    const revert = new Procedure(t, site, 'disasters.md: Recover from quorum loss');
+    revert.values.set('-of orders', '-of orders-2 --all --accept-partial').set('n2', 'n1');
+    // A single node needs no survey, and has no other nodes to add.
+    for (const step of [1, 3, 4]) revert.skip(step);
     await site.stop('n1');
-    await site.run('cp -a n1/data copy');
-    // The restored node was started with the flags of the manual.
+    await site.run('cp -a n1/data copy; rm -r n1/data.old');
     flags['archive-interval'] = '1s';
     await site.start('n1');
     await site.run('loglog append abandoned');
     await site.retry("loglog status | grep 'lag 0 bytes'");
     await site.stop('n1');
+    await site.run(
+      putBack.replaceAll('/mnt/copy', 'copy').replaceAll('/var/lib/loglog', 'n1/data'),
+    );
     await revert.run(2);
-    await revert.run(3);
     flags['archive'] = `${url}-2`;
     await site.start('n1');
-    t.match(await revert.retry(5, /archive-2: .*lag 0 bytes/), /last$/);
+    await revert.retry(5);
+    await site.retry("loglog status | grep 'archive-2: .*lag 0 bytes'");
+    t.match(await site.run('loglog tail --last 1'), /last$/);
   });
 
   await t.test('switch it off', { skip: atQuickSize }, async (t) => {

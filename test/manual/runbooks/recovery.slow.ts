@@ -3,6 +3,7 @@ import t from 'tap';
 import { atQuickSize } from '../../support/sizes.js';
 import { canMount } from '../../system/nemesis/namespace.js';
 import { Deployment } from './deployment.js';
+import { codeIn } from './manual.js';
 import { Procedure } from './procedure.js';
 
 const skip = !(await canMount()) && 'needs user namespaces';
@@ -94,10 +95,10 @@ t.test('a majority is lost permanently', async (t) => {
   site.node('n2').flags['peers'] = `n2=${site.node('n2').peerAddress}`;
   await site.start('n2');
   await site.run('loglog append new');
-  for (const id of ['n1', 'n3']) await recovery.run(4, id);
+  for (const id of ['n1', 'n3']) await recovery.run(3, id);
   await site.join('n2', 'n1', 'n3');
-  await recovery.retry(5);
-  t.same((await recovery.retry(6)).match(/leader|voter/g)?.toSorted(), [
+  await recovery.retry(4);
+  t.same((await recovery.retry(5)).match(/leader|voter/g)?.toSorted(), [
     'leader',
     'voter',
     'voter',
@@ -108,6 +109,37 @@ t.test('a majority is lost permanently', async (t) => {
   t.equal(await site.run(`loglog cat --frame line --from ${offset}`), 'kept\nnew\nwithout-n2');
   await site.run('loglog append --log orders jam --timeout 1m');
   t.equal(await site.run('loglog cat --log orders --frame line'), 'tea\njam');
+});
+
+t.test('a cluster returns to the copy of one node, including a named log', async (t) => {
+  const site = await Deployment.start(t, 3);
+  await site.retry('loglog logs create orders');
+  await site.run('loglog append --log orders tea; loglog cat --log orders --node n2 --timeout 1m');
+  await site.healthy();
+  await site.stop(...site.ids);
+  await site.run('cp -a n2/data copy');
+  await site.start(...site.ids);
+  await site.run('loglog append --log orders abandoned --timeout 1m');
+  await site.stop(...site.ids);
+
+  const [putBack = ''] = codeIn('disasters.md: File system snapshots', 1);
+  await site.run(putBack.replaceAll('/mnt/copy', 'copy').replaceAll('/var/lib/loglog', 'n2/data'));
+  const recovery = new Procedure(t, site, 'disasters.md: Recover from quorum loss');
+  recovery.values.set('recover', 'recover --all');
+  recovery.skip(1);
+  await recovery.run(2, 'n2');
+  for (const id of ['n1', 'n3']) await recovery.run(3, id);
+  site.node('n2').flags['peers'] = `n2=${site.node('n2').peerAddress}`;
+  await site.start('n2');
+  await site.join('n2', 'n1', 'n3');
+  await recovery.retry(4);
+  await recovery.retry(5);
+  await site.retry('loglog status');
+  await site.run('loglog append --log orders jam --timeout 1m');
+  t.equal(
+    await site.run('loglog cat --log orders --frame line --node n1 --timeout 1m'),
+    'tea\njam',
+  );
 });
 
 t.test('the clock of a single node was a year ahead', { skip: atQuickSize }, async (t) => {

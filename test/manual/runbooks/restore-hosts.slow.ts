@@ -17,7 +17,7 @@ import {
 const timeout = 600_000;
 t.setTimeout(timeout);
 
-const [moveAside = '', restore = '', check = ''] = codeIn('three-hosts.md: Restore all hosts', 3);
+const [verify, moveAside, restore, check] = codeIn('backup.md: Restore', 4);
 
 t.test(
   'three hosts are restored from the second',
@@ -37,6 +37,7 @@ t.test(
 
       await killAll(hosts);
       const lost = new Set(acknowledgedBy(hosts));
+      await app2.shell.run(verify);
       for (const { shell } of hosts) await shell.run(moveAside);
       t.match(await app2.shell.run(restore), 'as node n2');
       for (const host of hosts) host.start();

@@ -44,11 +44,8 @@ t.test('the shards are salvaged after the loss of log/ and logs/', async (t) => 
   t.equal(output.match(/salvaged machine streams of log/g)?.length, 3);
   t.match(output, /created machine streams of log \S+, which had no streams/);
   t.match(output, 'were not salvaged', 'it says what is missing');
-  salvage.skip(4);
   await startAlone(site);
-  await failingStatus(site, /'chats\/' are routed to logs that do not exist: .*loglog logs adopt/);
-  await salvage.retry(6);
-  await salvage.retry(7, /chats\/4/);
+  await salvage.retry(5, /chats\/4/);
   t.same(await contentsOf(site), paths);
   for (let room = 2; room < 10; room += 1)
     t.equal((await fetch(urlOf(site, `rooms/${room}`), { method: 'PUT' })).status, 201);
@@ -73,9 +70,8 @@ t.test(
     const { status, stderr } = await site.attempt(salvage.commands(3));
     t.equal(status, 3);
     t.match(stderr, `the streams under 'chats/' in ${lostLog} were not salvaged`);
-    for (const step of [2, 4]) salvage.skip(step);
+    salvage.skip(2);
     await startAlone(site);
-    await salvage.retry(6);
     const problems = await failingStatus(
       site,
       new RegExp(`routed to logs that do not exist: ${lostLog}; `),
@@ -88,7 +84,7 @@ t.test(
       'loglog streams shard rooms/ --logs 2',
     ]);
     await site.run(advised.join('\n'));
-    await salvage.retry(7);
+    await salvage.retry(5);
     const kept = chats.filter((path) => logOfChat(path) !== lostLog);
     t.same(await contentsOf(site, kept), kept);
 
@@ -100,8 +96,8 @@ t.test(
     });
     await site.run(`${late} --log ${lostLog}`);
     await site.start('n1');
-    await salvage.retry(6);
-    await salvage.retry(7, /chats\/0/);
+    await site.retry(`loglog logs adopt ${lostLog} --replace`);
+    await salvage.retry(5, /chats\/0/);
     t.same(await contentsOf(site), paths);
   },
 );
@@ -122,10 +118,8 @@ t.test(
     t.equal(uncopied.stderr.match(/has an intact replica; copy/g)?.length, 3);
     await salvage.run(2);
     t.same((await salvage.run(3)).match(/streams-\w+-\d+/g), [lostLog]);
-    await salvage.run(4);
     await startAlone(site);
-    await salvage.retry(6);
-    await salvage.retry(7, /chats\/4/);
+    await salvage.retry(5, /chats\/4/);
     t.same(await contentsOf(site), paths);
   },
 );

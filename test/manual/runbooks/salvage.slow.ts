@@ -94,15 +94,13 @@ t.test('streams, shards, jobs and machines outlive their log', async (t) => {
   t.notMatch(output, 'of log streams-', 'the intact replica of the shard is preferred');
   t.match(output, /machine streams .*\n.*machine loglog\/jobs .*\n.*machine counter/);
   salvage.values.clear();
-  await salvage.run(4);
   t.match(await site.run('loglog verify n1/data --all'), 'no problems found');
   flags['peers'] = undefined;
   await site.start('n1');
   const after = await connect();
   await t.rejects(machines(after.loglog.client), { code: 'WRONG_CLUSTER' }, 'old stores are kept');
   await site.run('rm -rf counter people.db*');
-  await salvage.retry(6);
-  t.match(await salvage.retry(7, /chats\/1\/a/), 'plain/0');
+  t.match(await salvage.retry(5, /chats\/1\/a/), 'plain/0');
 
   const { streams, client } = after.loglog;
   await streams.create('new');
