@@ -96,12 +96,14 @@ t.test(
 
 t.test('spelling out the defaults restores every log', async (t) => {
   const { stdout, stderr } = await loglog(`restore first --data spelled ${names} --json`);
-  const fields = 'endOffset,directory,id,clusterName,time,logs,streams,keys,jobs';
+  const fields = 'endOffset,lastTimeMs,directory,id,clusterName,time,logs,streams,keys,jobs';
   t.equal(Object.keys(JSON.parse(stdout) as object).join(), fields);
   const withAll = await loglog(`restore first --all --data spelled-all ${names} --json`);
   t.same(JSON.parse(withAll.stdout), { ...JSON.parse(stdout), directory: 'spelled-all' });
   t.same(await ordersIn('spelled-all'), ['tea']);
-  await t.rejects(loglog('logs adopt --all --replace --data spelled-all'), /omit this command/);
+  const adopted = await loglog('logs adopt --all --replace --data spelled-all');
+  t.equal(adopted.stdout, 'every log is registered\n');
+  await t.rejects(loglog('logs adopt orders --replace --data spelled-all'), /omit this command/);
   t.equal(stderr, '');
   t.same(await ordersIn('spelled'), ['tea']);
 

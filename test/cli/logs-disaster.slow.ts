@@ -126,7 +126,9 @@ t.test(
     await cp(join(safe, 'archive'), join(safe, 'archive-copy'), { recursive: true });
     t.match(await offline.json('survey', dataOf(cluster), '--log', 'b'), { ok: true, entries: 2 });
     await offline.output(recover(cluster, '--all'));
-    const recovered = await startAndAdopt(cluster, () => clientOf(t, cluster), 2, '--all');
+    await cluster.restart('n1');
+    const recovered = await clientOf(t, cluster);
+    t.same((await recovered.logs.list(patient)).unregistered, []);
     t.same(await contents(recovered), { '': '0', a: 'a!', b: 'b+' });
   },
 );

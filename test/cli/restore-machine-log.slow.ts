@@ -173,7 +173,7 @@ t.test('a single node does not start without its directory, and says what to do'
   t.same(await contentsOf('no-backup'), ['later', 'later']);
 });
 
-t.test('in a cluster, it decides a survey, and is no replica of a named log', async (t) => {
+t.test('in a cluster, it decides a survey, and is recovered with the default log', async (t) => {
   const cluster = await EmbeddedCluster.start(t, 3);
   const client = await cluster.client();
   const addresses = [...cluster.nodes.values()].map(({ address }) => address);
@@ -200,7 +200,7 @@ t.test('in a cluster, it decides a survey, and is no replica of a named log', as
     '--id=n2',
     '--cluster-name=test',
   ];
-  t.match(await shell.run(onMember), { status: 2, stderr: 'had no replica of a named log' });
+  t.match(await shell.json(...onMember), { logs: 1 }, 'any member can restore all logs');
   const recovery = await shell.run([
     'recover',
     '--data',

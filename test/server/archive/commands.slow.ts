@@ -4,6 +4,7 @@ import type { Test } from 'tap';
 import t from 'tap';
 import { parseRestorePoint } from '../../../cli/commands/restore.js';
 import { connect, Node } from '../../../index.js';
+import { collect, textsOf } from '../../client/helpers.js';
 import { atQuickSize } from '../../support/sizes.js';
 import { Deployment } from '../../manual/runbooks/deployment.js';
 import { appendEntries, entriesOf, untilArchived, untilEvicted } from './archive-processes.js';
@@ -129,29 +130,29 @@ t.test('recover changes nothing if only the archive of a named log is ahead', as
   t.same(await entriesOf(local.log('events')), entries);
 });
 
-t.test('recover names the copies that an interrupted adoption has left', async (t) => {
+t.test('recover --all leaves nothing to adopt, and can be repeated after a start', async (t) => {
   const { site } = await start(t, 3);
   await site.run('loglog logs create events; loglog append --log events kept');
   await site.healthy();
   await site.killAll();
   const recover = 'loglog recover --data n1/data --id n1 --accept-loss-of orders --accept-partial';
-  await site.run(`${recover} --all`);
-  // The node creates an empty replica in place of the recovered one, as it does during the adoption.
-  const node = await Node.start({
-    id: 'n1',
-    clusterName: 'orders',
-    directory: site.path('n1/data'),
-  });
-  await site.run('until [ $(ls n1/data/logs/*/label | wc -l) = 2 ]; do sleep 0.1; done');
-  await node[Symbol.asyncDispose]();
-  t.match(await site.attempt(recover), {
-    status: 3,
-    stderr: /unregistered copies of events; .*'loglog logs adopt NAME --replace'/,
-  });
+  for (const command of [`${recover} --all`, recover]) {
+    await site.run(command);
+    await using node = await Node.start({
+      id: 'n1',
+      clusterName: 'orders',
+      directory: site.path('n1/data'),
+    });
+    await using client = node.client();
+    t.same(textsOf(await collect(client.log('events').read())), ['kept']);
+    t.same((await client.logs.list()).unregistered, []);
+  }
 });
 
 t.test('invalid arguments change nothing', async (t) => {
   const site = await Deployment.plan(t, 1);
+  // A single node refuses the variable of a client.
+  delete site.variables['LOGLOG_CLUSTER'];
   const check = `loglog serve ${target} --check --listen 127.0.0.1:7600`;
   for (const [command, stderr] of [
     [`loglog restore backup ${target} --until 10m`, /--until requires an archive URL/],
