@@ -184,8 +184,8 @@ groups:
           summary: 'The archive of {{ $labels.instance }}{{ with $labels.log }} (log {{ . }}){{ end }} is {{ $value | humanizeDuration }} behind'
           description: >-
             Newer entries would be lost with the nodes, and they fill the disks. Check `loglog
-            status` and restore the connection to the object store; the backlog is then uploaded
-            automatically.
+            status`, and restore the connection to the object store and the quorum of every log; the
+            backlog is then uploaded automatically.
 
       - alert: LogLogQuorumInOneZone
         expr: max by (job, log) (loglog_zone_holds_quorum) == 1

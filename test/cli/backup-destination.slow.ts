@@ -1,5 +1,6 @@
 /** `loglog backup` of an application into a directory that is shared, busy or badly chosen. */
 import { execFileSync, spawn } from 'node:child_process';
+import { existsSync } from 'node:fs';
 import { chmod, mkdir, readdir, rm, stat, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
@@ -61,7 +62,7 @@ t.test('a run keeps the lock while it copies the named logs', async (t) => {
   execFileSync('mkfifo', [join(root, 'twice/logs/shop/backup')]);
   const line = 'backup twice --data shop';
   const first = new HostProcess(t, root, [process.execPath, loglogProgram, ...line.split(' ')]);
-  await until('the default log', () => first.output.includes('backed up'));
+  await until('the named log', () => existsSync(join(root, 'twice/logs/shop/lock')));
   await t.rejects(loglog(line), /^error: DIRECTORY_IN_USE .*twice is in use/);
   await first.kill();
   await rm(join(root, 'twice/logs/shop/backup'));

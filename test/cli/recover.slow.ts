@@ -98,7 +98,7 @@ t.test('the named logs are recovered with the default log, or listed', async (t)
     linesOf(stdout).map((line) => JSON.parse(line).log),
     [undefined, 'orders'],
   );
-  // This leaves the state of a run that was interrupted before the adoption.
+  // This leaves the state of a run that was interrupted before it registered the log.
   await shell.output([...recover, '--log', 'orders']);
   t.match(await shell.run(recover), { status: 3, stderr: /left unchanged: elsewhere; / });
   t.equal(linesOf(await shell.output([...recover, '--log', '_default'])).length, 1);

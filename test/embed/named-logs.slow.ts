@@ -79,10 +79,10 @@ t.test('growth replicates the logs, except one that was created with one replica
   await stop('n2', 'n3');
 });
 
-t.test('recovered logs are adopted before the application starts', async (t) => {
+t.test('recovered logs need no adoption before the application starts', async (t) => {
   await erase('n1', 'n3');
   await loglog('recover --all --data n2 --id n2 --accept-loss-of loglog');
-  t.match(await loglog('logs adopt --all --replace --data n2'), 'log orders is on n2');
+  t.equal(await loglog('logs adopt --all --replace --data n2'), 'every log is registered\n');
   const [first, second] = await startAll();
   t.same(await contentsOf(second), ['tea', 'onetwo']);
   await untilReplicated(second);
@@ -138,13 +138,12 @@ t.test(
 );
 
 t.test(
-  'salvaged shards are adopted before the application starts',
+  'salvaged shards need no adoption before the application starts',
   { skip: atQuickSize },
   async (t) => {
     await stop(...ids);
     await erase('n2/logs');
     await loglog('salvage n2/streams --data salvaged --id n1 --cluster-name loglog');
-    await loglog('logs adopt --all --replace --data salvaged');
     await using application = await start('salvaged', {});
     t.equal(await textOf(application.streams.read('chats/1')), 'one');
   },

@@ -165,19 +165,26 @@ t.test('a restore takes no named log of another cluster with the same name', asy
     return (await client.end()).lineage;
   };
   const [lineage] = await Promise.all(['own', 'other', 'unlisted'].map(archiveWith));
-  const restore = async (data: string): Promise<[number | string, string]> => {
-    const flags = `--lineage ${lineage} --data ${data} --id n1 --cluster-name loglog`.split(' ');
+  const restore = async (data: string, until: string): Promise<[number | string, string]> => {
+    const flags =
+      `--lineage ${lineage} --until ${until} --data ${data} --id n1 --cluster-name loglog`.split(
+        ' ',
+      );
     const command = [loglogProgram, 'restore', pathToFileURL(at('own')).href, ...flags];
     const host = new HostProcess(t, directory, [process.execPath, ...command]);
     return [await host.exited, host.output];
   };
   // Earlier releases let both clusters archive to one location.
   await cp(at('other'), at('own'), { recursive: true });
-  t.match(await restore('first'), [0, /skipping log other, .* another cluster[^]*named logs: 1/]);
+  t.match(await restore('first', 'end'), [
+    0,
+    /skipping log other, .* another cluster[^]*named logs: 1/,
+  ]);
   await cp(at('unlisted/logs'), at('own/logs'), { recursive: true });
-  const [status, output] = await restore('second');
+  const [status, output] = await restore('second', 'end');
   t.not(status, 0);
   t.match(output, /none of their catalogues lists log unlisted.*--log unlisted/);
+  t.match(await restore('third', 'cut'), [0, /named logs: 1/], 'a cut lists the logs to restore');
 });
 
 t.test('one node with S3', { skip: withoutSeaweed }, async (t) => {
