@@ -54,7 +54,7 @@ export const migrationMutations: readonly Mutation[] = [
   breaks(whole, 'removed-cursor-forgotten', 'omits the snapshot of a store without a cursor', [
     'held.push(tip.firstOffset)',
     'held.push(end)',
-    'startOf',
+    'copyStartOf',
   ]),
   breaks(whole, 'placeholder-kept', 'never reclaims the records of a store without a cursor', [
     'placeholder !== undefined && cursors.has(placeholder)',

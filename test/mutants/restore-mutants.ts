@@ -76,8 +76,8 @@ export const cutMutations: readonly Mutation[] = [
     'visibleEnd',
   ]),
   breaks(oneMoment, 'replacement-before-cut', 'removes the copy that the previous cut needs', [
-    'previous === undefined',
-    'true',
+    'if (previous === undefined) await commitReplacement(disk, directory); else isStaged = true;',
+    'await commitReplacement(disk, directory);',
     '#replace',
   ]),
   breaks(oneMoment, 'old-cut-unasked', 'gives up the writes of failed runs without asking', [

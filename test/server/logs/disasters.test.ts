@@ -37,7 +37,7 @@ async function restoreDefaultLog(site: LogsCluster, backup: MemoryDisk) {
   );
   await startAlone(cluster, cluster.node('n1'));
   for (const node of cluster.nodes.slice(1)) {
-    await site.run(resetNode(node.disk, directory));
+    if (node.disk.files().length > 0) await site.run(resetNode(node.disk, directory));
     node.joins = true;
     await site.start(node.id);
     await site.add(node);
