@@ -30,7 +30,7 @@ export function resetCommand(): Command {
         { directory: data, previous },
         previous === undefined
           ? `${data} has no default log, and is unchanged`
-          : `moved the default log and the stores to ${previous}; delete that directory when the cluster is healthy`,
+          : `moved the default log and the stores to ${previous}; start the node so that it joins the cluster, or restore with --log _default, and delete that directory when the cluster is healthy`,
       );
     });
 }

@@ -375,10 +375,14 @@ async function hasLog(disk: Disk, directory: string): Promise<boolean> {
   return (await disk.list(segmentsIn(directory))).length > 0;
 }
 
+/** Begins the names of the directories to which `loglog reset` moves the files of a node. */
+export const setAsidePrefix = 'set-aside';
+
 /** Whether an empty data directory may have this file. */
 export function isIgnoredFile(name: string): boolean {
   return (
     isPlaceholder(name) ||
+    name.startsWith(setAsidePrefix) ||
     /^lock\.(sibling|[0-9a-f]{16})$|^(socket|disk-id)$|\.unfinished$/.test(name)
   );
 }

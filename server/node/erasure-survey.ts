@@ -2,7 +2,7 @@
  * A node's account of the files that may have deleted data (proto/erasure.ts). It lists the directories, so a file counts until it
  * is gone, whatever the replicas believe.
  */
-import { join, resolve } from 'node:path';
+import { basename, join, resolve } from 'node:path';
 import { ignoreFileName } from '../../common/ignore-file.js';
 import type {
   ErasureService,
@@ -15,6 +15,7 @@ import type {
 import { erasureServices } from '../../proto/erasure.js';
 import { isMachineLog } from '../../proto/machine-log.js';
 import type { Disk } from '../disk/disk.js';
+import { setAsidePrefix } from '../identity/directory.js';
 import { listLogsDirectory, replicasDirectoryName } from '../identity/replica-label.js';
 import { isLive, isLogKey } from '../log/catalogue.js';
 import { referenceCursors } from '../log/cursors.js';
@@ -56,7 +57,7 @@ export async function survey(
   for (const key of await listLogsDirectory(disk, directory)) {
     const path = join(directory, replicasDirectoryName, key);
     if (key.startsWith('_')) {
-      const reason = `${path} has data that a reset, salvage or restore has left; delete it`;
+      const reason = `${path} has data that a salvage or restore has left; delete it`;
       obstacles.push({ reason, waitMs: 0 });
     }
     if (!isLogKey(key.split('.', 1)[0] ?? '')) continue;
@@ -194,6 +195,8 @@ async function leftoversIn(disk: Disk, directory: string): Promise<Obstacle[]> {
   return paths.flatMap((path) => {
     if (path === abandonedIn(directory))
       return { reason: `${path} has a log that a recovery has given up; delete it`, waitMs: 0 };
+    if (basename(path).startsWith(setAsidePrefix))
+      return { reason: `${path} has data that a reset has set aside; delete it`, waitMs: 0 };
     if (!previousLogsIn(directory).includes(path)) return [];
     return { reason: `${path} has its earlier log until it has caught up`, waitMs: stalledMsMax };
   });

@@ -5,6 +5,9 @@ import type { ArchivedCut } from '../archive/cut-objects.js';
 import { cutPrefix, decodeCut } from '../archive/cut-objects.js';
 import { ObjectNames } from '../archive/object-names.js';
 import type { Disk } from '../disk/disk.js';
+import type { LogRecord } from '../log/catalogue.js';
+import { logsInCatalogue } from '../log/catalogue.js';
+import type { LogState } from '../log/log-state.js';
 import { firstWriteAfter, lastHeader } from './archived-batches.js';
 import { chooseLineage } from './archived-lineages.js';
 import { ArchivedLog, BadObject } from './archived-log.js';
@@ -12,6 +15,8 @@ import type { SourceEnvironment } from './archive-source.js';
 import { listObjects, withArchive } from './archive-source.js';
 import { isCorruption } from './backup-check.js';
 import { hasMark } from './backup-cut.js';
+import { checkpointedState } from './backup-origin.js';
+import { hasUnfinishedRun } from './backup-progress.js';
 import { currentCut, namedLogsRoot } from './backup-replacement.js';
 import { logLocation, logsInArchive, logsInDirectory } from './named-logs.js';
 
@@ -36,11 +41,27 @@ export async function cutOfBackup(disk: Disk, backup: string): Promise<FoundCut 
   const cut = await currentCut(disk, backup).catch(withoutCutAdvice);
   if (cut === undefined) return undefined;
   const named = await logsInDirectory(disk, await namedLogsRoot(disk, backup));
+  const isInterrupted = await hasUnfinishedRun(disk, backup);
   const ahead: string[] = [];
-  for (const { name, location } of [{ name: defaultLogName, location: backup }, ...named])
-    if (await hasMark(disk, location, 'ahead-of', backup)) ahead.push(name);
+  for (const { name, location } of [{ name: undefined, location: backup }, ...named]) {
+    // A run of release 0.13.0 leaves the cut in place, and writes no mark.
+    const isAhead =
+      (await hasMark(disk, location, 'ahead-of', backup)) ||
+      (!isInterrupted && hasPassed(await checkpointedState(disk, location), cut, name));
+    if (isAhead) ahead.push(name ?? defaultLogName);
+  }
+  // Every end of a single log is a moment.
+  if (ahead.length > 0 && cut.logs.length === 1 && named.length === 0) return undefined;
   const timeMs = Math.max(...cut.logs.map((log) => log.timeMs));
   return { ...cut, timeMs, ahead, isFarBehind: ahead.length > 0 };
+}
+
+/** Whether a copy has entries after the cut, or lists a log that the cut lacks. */
+function hasPassed(state: LogState | undefined, { logs }: Cut, name: string | undefined): boolean {
+  const { end = Infinity } = logs.find((log) => log.name === name) ?? {};
+  if (state === undefined || state.endOffset <= end) return false;
+  const isNew = (record: LogRecord): boolean => !logs.some((log) => log.name === record.name);
+  return state.dataEnd > end || logsInCatalogue(state.catalogue).some(isNew);
 }
 
 /** The newest cut that every log reaches. If there is none, the newest one, with which the restore names the damaged logs. */

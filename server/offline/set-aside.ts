@@ -1,20 +1,19 @@
-/** Moves data that a node must no longer use to `logs/_previous-N` in its data directory, which nodes and listings ignore. */
+/** Moves data that a node must no longer use to a name in its data directory that nodes and listings ignore. */
 import { basename, dirname, join } from 'node:path';
 import { LogLogError } from '../../proto/errors.js';
 import type { Disk } from '../disk/disk.js';
-import { isIgnoredFile } from '../identity/directory.js';
+import { isIgnoredFile, setAsidePrefix } from '../identity/directory.js';
 import { replicasDirectoryName } from '../identity/replica-label.js';
 import { whileLocked } from './named-logs.js';
 
-const prefix = '_previous-';
-const unfinishedName = `${prefix}unfinished`;
+const unfinishedName = `${setAsidePrefix}.unfinished`;
 
 /** The files of which a data directory has at least one, whatever else is damaged. */
 const telltales = ['identity', 'hard-state'];
 
 /** The caller holds the lock on the data directory. */
 export async function setReplicaAside(disk: Disk, replica: string): Promise<void> {
-  await disk.rename(replica, join(dirname(replica), `${prefix}${basename(replica)}`));
+  await disk.rename(replica, join(dirname(replica), `_previous-${basename(replica)}`));
   await disk.syncDirectory(dirname(replica));
 }
 
@@ -24,12 +23,11 @@ export async function setReplicaAside(disk: Disk, replica: string): Promise<void
  */
 export function resetNode(disk: Disk, data: string): Promise<string | undefined> {
   return whileLocked(disk, data, async () => {
-    const logs = join(data, replicasDirectoryName);
-    const unfinished = join(logs, unfinishedName);
-    const names = (await disk.list(data)).filter(
+    const unfinished = join(data, unfinishedName);
+    const earlier = await disk.list(data);
+    const names = earlier.filter(
       (name) => name !== replicasDirectoryName && name !== 'lock' && !isIgnoredFile(name),
     );
-    const earlier = await disk.list(logs);
     if (!earlier.includes(unfinishedName)) {
       if (names.length === 0) return undefined;
       if (!names.some((name) => telltales.includes(name)))
@@ -48,10 +46,10 @@ export function resetNode(disk: Disk, data: string): Promise<string | undefined>
       await disk.syncDirectory(data);
     }
     let number = 1;
-    while (earlier.includes(`${prefix}${number}`)) number += 1;
-    const target = join(logs, `${prefix}${number}`);
+    while (earlier.includes(`${setAsidePrefix}-${number}`)) number += 1;
+    const target = join(data, `${setAsidePrefix}-${number}`);
     await disk.rename(unfinished, target);
-    await disk.syncDirectory(logs);
+    await disk.syncDirectory(data);
     return target;
   });
 }

@@ -28,7 +28,7 @@ t.test('the other logs outlive a reset, and the default log is kept aside', asyn
   const restore = ['restore', backup, '--log', '_default', '--data', data];
   t.match(await shell.run(restore), { stderr: `run 'loglog reset --data ${data}'` });
 
-  const previous = join(data, 'logs', '_previous-1');
+  const previous = join(data, 'set-aside-1');
   t.same(await shell.json('reset', '--data', data), { directory: data, previous });
   t.match(await shell.lines('reset', '--data', data), [/has no default log, and is unchanged$/]);
   t.match(await shell.json('verify', previous, '--log', '_default'), { ok: true, entries: 2 });
@@ -42,13 +42,13 @@ t.test('the other logs outlive a reset, and the default log is kept aside', asyn
     t.equal((await keys.get('later'))?.value, 1);
     t.same((await client.logs.list()).unregistered, []);
   }
-  t.match(await shell.lines('reset', '--data', data), [/logs._previous-2; delete that/]);
+  t.match(await shell.lines('reset', '--data', data), [/set-aside-2; start the node/]);
 });
 
 t.test('an interrupted reset is completed', async (t) => {
   const data = join(root, 'interrupted');
   await (await openAt(data)).close();
-  const unfinished = join(data, 'logs', '_previous-unfinished');
+  const unfinished = join(data, 'set-aside.unfinished');
   await mkdir(unfinished, { recursive: true });
   for (const name of ['identity', 'hard-state'])
     await rename(join(data, name), join(unfinished, name));

@@ -53,7 +53,11 @@ async function chainBefore(store: Store, baseOffset: number): Promise<Chain> {
   const { disk, directory } = store.files;
   const read = async () => {
     const { file, window } = await openWindow(disk, segmentsIn(directory), baseOffset);
-    return readSegmentHeader(window).finally(() => file.close());
+    try {
+      return await readSegmentHeader(window);
+    } finally {
+      await file.close();
+    }
   };
   let decoded = await read();
   if (!decoded.ok) decoded = await store.repair.repair(baseOffset).then(read);

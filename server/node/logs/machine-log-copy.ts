@@ -154,8 +154,12 @@ export async function checkNamedLogs(
         if (asLogLogError(error).code !== 'DATA_CORRUPT') throw error;
       });
     if (log === undefined) continue;
-    const found = await verifyCopiedRange(log.store, logger).finally(() => log.close());
-    if (found !== undefined) throw refusedUpgrade({ directory, name: label.name }, found);
+    try {
+      const found = await verifyCopiedRange(log.store, logger);
+      if (found !== undefined) throw refusedUpgrade({ directory, name: label.name }, found);
+    } finally {
+      await log.close();
+    }
   }
 }
 

@@ -102,7 +102,7 @@ t.test('a catalogue from the middle of a creation does not create the log again'
   site.crash('n4');
   const backup = await backUp(site);
   await site.start('n4');
-  await site.create('a');
+  await site.create('a', ['n4']);
   await site.append('a', 'entry');
   await site.move('a', ['n3']);
   const n3 = site.cluster.node('n3');

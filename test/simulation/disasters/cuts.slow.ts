@@ -1,8 +1,13 @@
 /** A restored backup or archive is a state that the whole cluster had at one moment. */
 import assert from 'node:assert/strict';
 import t from 'tap';
+import { runningSource } from '../../../cli/commands/backup/running-source.js';
+import { replaceFile } from '../../../server/disk/json-file.js';
+import { restoreAll, runBackup } from '../../../server/index.js';
 import { uniform } from '../../../testing/delays.js';
+import { offlineEnvironment } from '../../../testing/disaster-recovery.js';
 import { MemoryDisk } from '../../../testing/memory-disk.js';
+import { SimulatedCluster } from '../../../testing/simulated-cluster.js';
 import { backUp } from '../../support/back-up.js';
 import { seeds } from '../../support/seeds.js';
 import { sized } from '../../support/sizes.js';
@@ -239,6 +244,41 @@ t.test('while a log has no quorum, the others are copied, and a restore must cho
     disk.files().filter(({ path }) => path.includes('replacement')),
     [],
   );
+});
+
+t.test(
+  'runs that leave an old cut in place, as those of 0.13.0, are not dropped silently',
+  async (t) => {
+    const chains = await Chains.start(new Dice(1), {});
+    const { site } = chains;
+    const disk = new MemoryDisk();
+    await site.run(save(chains, disk));
+    const oldCut = disk.contentOf(`${backup}/cut`);
+    await site.run(chains.write('_machines'));
+    await site.run(save(chains, disk));
+    await replaceFile(disk, backup, 'cut', [oldCut]);
+    await t.rejects(chains.restore({ source: backup }, disk), /later writes of _machines;/);
+    t.strictSame(chains.lostIn(await chains.restore({ source: backup, upTo: 'end' }, disk)), []);
+  },
+);
+
+t.test('a single log is restored as far as it was copied', async (t) => {
+  const cluster = await SimulatedCluster.start({ size: 1 });
+  const client = cluster.client();
+  const environment = offlineEnvironment(cluster, new MemoryDisk());
+  const work = async (): Promise<void> => {
+    await backUp(client, backup, 10_000, environment.disk);
+    const { end } = await client.append('later');
+    const source = await runningSource(client, {
+      host: 'test',
+      type: 'cluster',
+      location: 'cluster',
+    });
+    await runBackup(environment, source, backup, 'default', { async onCopied() {} });
+    const request = { source: backup, data: '/data', id: 'n1', clusterName: 'test' };
+    t.equal((await restoreAll(environment, request)).restored.endOffset, end);
+  };
+  await cluster.clock.run(work());
 });
 
 t.test('a failed run keeps its new copy of a reclaimed log beside the old one', async (t) => {

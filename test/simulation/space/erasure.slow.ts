@@ -105,16 +105,18 @@ t.test('a closed machine and a consumer are named, and hold nothing once resolve
   await jobs.run(scenario());
 });
 
-t.test('what a reset has set aside is named', async (t) => {
+t.test('what a reset or salvage has set aside is named', async (t) => {
   const jobs = await start(firstSeed);
   const scenario = async (): Promise<void> => {
     await deleteSecrets(jobs);
     const { disk } = jobs.cluster.node('n3');
-    await disk.makeDirectory('/data/logs/_previous-1');
-    await t.rejects(erase(jobs), {
-      message: /logs\/_previous-1 has data that a reset.*; delete it/,
-    });
-    await disk.removeTree('/data/logs/_previous-1');
+    for (const path of ['/data/set-aside-1', '/data/logs/_previous-0123456789abcdef']) {
+      await disk.makeDirectory(path);
+      await t.rejects(erase(jobs), {
+        message: new RegExp(`${path} has data that a .*; delete it`),
+      });
+      await disk.removeTree(path);
+    }
     await t.resolves(erase(jobs));
   };
   await jobs.run(scenario());
