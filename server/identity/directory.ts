@@ -158,6 +158,10 @@ export async function openDirectory(
   const space = spaceForStart(given, settings, environment);
   const disk = waitingDisk(given, space);
   const found = await valueOrCorruption(loadIdentity(disk, directory));
+  if (!(found instanceof LogLogError) && found?.isRetired === true) {
+    const reason = `the recovery of ${directory} did not finish; run 'loglog recover' again`;
+    throw new LogLogError('FORMAT_UNKNOWN', reason);
+  }
   const opened =
     found === undefined || found instanceof LogLogError || !(await isBinding(disk, settings, found))
       ? await create(disk, settings, environment, found)

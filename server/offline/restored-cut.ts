@@ -82,7 +82,7 @@ export async function cutOfArchive(
   for (const cut of cuts) {
     const spans = new Map<string, number | undefined>();
     for (const log of cut.logs) {
-      const span = await inLog(log, (archived) => spanAfter(archived, log.end));
+      const span = await inLog(log, (archived) => spanAfter(archived, log.end, cut.timeMs));
       const { name = defaultLogName } = log;
       if (span === 'incomplete') damaged.add(name);
       else spans.set(name, span);
@@ -123,14 +123,17 @@ function readCuts(
   });
 }
 
-/** For how long a log was written after `end`, by its own timestamps. Undefined if it has no later entry. */
+/** For how long a log was written after a cut. Undefined if it has no later entry. */
 async function spanAfter(
   log: ArchivedLog,
   end: number,
+  cutMs: number,
 ): Promise<number | undefined | 'incomplete'> {
   if (!log.hasManifest || log.end < end) return 'incomplete';
   const first = await firstWriteAfter(log, end);
-  return first && ((await lastHeader(log))?.timeMs ?? first.timeMs) - first.timeMs;
+  if (first === undefined) return undefined;
+  // The clock of the log's leader may be behind the one that has timed the cut.
+  return ((await lastHeader(log)) ?? first).timeMs - Math.min(first.timeMs, cutMs);
 }
 
 /** The logs of this cluster that the cut lacks, and for how long they were written after it. Deleted logs end before it. */

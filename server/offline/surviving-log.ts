@@ -173,7 +173,7 @@ export function checkOwner(
  * Gives up the other nodes permanently. The caller holds the lock, has called `logToRecover`, and begins the returned lineage.
  *
  * The identity changes first. If the log named this node as its only member under the old identity, a crash would leave a node
- * that leads the old cluster without the others. With this identity the node does not vote, and the recovery can be repeated.
+ * that leads the old cluster without the others. With this identity the node does not start, and the recovery can be repeated.
  */
 export async function leaveLineage(
   environment: LineageEnvironment,
@@ -184,7 +184,7 @@ export async function leaveLineage(
   const { disk, random } = environment;
   const heardTerm = await lastTermHeard(disk, directory);
   const retired = { ...old, incarnation: drawIncarnation(random), lineage: drawNumber(random) };
-  await saveIdentity(disk, directory, retired);
+  await saveIdentity(disk, directory, { ...retired, isRetired: true });
   if (usesPrevious) await reinstatePrevious(disk, directory);
   const log = await OfflineLog.open(environment, directory, old);
   const { tip, commitOffset } = log.store;

@@ -44,7 +44,10 @@ t.test('a log without a quorum fails the run, and the restore asks', async (t) =
 
   const choices = /later writes of _default; restore it with --until cut, .* or with --until end/;
   t.match(await offline.run(restore('cut')), { status: 2, stderr: choices });
-  t.match(await offline.run(['verify', backup]), { status: 0, stderr: choices });
+  t.match(await offline.run(['verify', backup]), {
+    status: 0,
+    stderr: /later writes of _default; .* --until cut or --until end/,
+  });
   t.match(await offline.run(restore('cut', '--until', 'cut', '--log', '_default')), {
     status: 2,
     stderr: 'a cut belongs to all logs',

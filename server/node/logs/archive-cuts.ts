@@ -88,7 +88,10 @@ export class ArchiveCuts {
       return undefined;
     return withinLimits(clock, 'saving a cut', { timeoutMs: flushMsMax }, (signal) =>
       this.#save(url, signal),
-    ).catch(() => undefined);
+    ).catch((error: unknown) => {
+      const reason = asLogLogError(error).message;
+      this.#parts.settings.logger.warn({ reason }, 'stopping without a last cut in the archive');
+    });
   }
 
   #abandon(): void {

@@ -281,6 +281,17 @@ t.test('a single log is restored as far as it was copied', async (t) => {
   await cluster.clock.run(work());
 });
 
+t.test('a single write long after the last cut is not given up unasked', async (t) => {
+  const chains = await Chains.start(new Dice(1), { node: { archive, archiveIntervalMs: 1000 } });
+  const { site } = chains;
+  await site.pass(5000);
+  site.cluster.node('n3').crash();
+  await site.pass(70_000);
+  await site.run(chains.write('_default'));
+  await site.pass(5000);
+  await t.rejects(chains.restore({ source: archive }), /later writes of _default.*--until end/);
+});
+
 t.test('a failed run keeps its new copy of a reclaimed log beside the old one', async (t) => {
   const chains = await Chains.start(new Dice(1), {});
   const { site } = chains;

@@ -52,7 +52,7 @@ t.test('another node or cluster is rejected, and nothing is changed', async (t) 
 });
 
 t.test(
-  'a power cut leaves the old node, or one that does not vote until it is recovered',
+  'a power cut leaves the old node, or one that does not start until it is recovered',
   async (t) => {
     const { node } = await stopped();
     const { lineage, endOffset } = await verifyDirectory(node.disk, directory);
@@ -72,6 +72,14 @@ t.test(
         else if (votes) {
           admitted += 1;
           t.ok(report.endOffset > endOffset);
+        }
+        if (!votes) {
+          const cluster = new SimulatedCluster({ size: 1 });
+          cluster.node('n1').disk = disk;
+          await t.rejects(
+            cluster.clock.run(cluster.node('n1').start()),
+            /run 'loglog recover' again/,
+          );
         }
         if (!votes) t.ok((await recover(disk, 'n1', clusterName, 2)).endOffset >= endOffset);
       },
