@@ -113,7 +113,7 @@ export type MachineRequest = MachineStep & { readonly log: string };
 export interface Dependents {
   /** What keeps a deleted stream in the state. */
   readonly holds?: readonly string[];
-  /** The forks and dead letters that can still be read, and have data that a stream has dropped. */
+  /** The forks, dead letters and failures that can still be read, and have data that a stream has dropped. */
   readonly liveCopies?: readonly string[];
 }
 

@@ -112,7 +112,7 @@ class StreamPurge {
       for await (const keys of this.#keysUnder(itemPrefix(group))) {
         for (const item of keys.flatMap((key) => store.get<WorkItem>(key) ?? [])) {
           note(holds, itemHold(store, group, item));
-          note(liveCopies, letterCopy(store, group, item));
+          note(liveCopies, itemCopy(store, group, item));
         }
       }
     }
@@ -174,12 +174,18 @@ function forkCopy(store: KeyValues, path: string): string | undefined {
   return undefined;
 }
 
-function letterCopy(store: KeyValues, { name }: Group, item: WorkItem): string | undefined {
-  const { path, id, letter, position } = item;
+/** A dead letter has the data itself, and the error of any failure can quote it. */
+function itemCopy(store: KeyValues, { name }: Group, item: WorkItem): string | undefined {
+  const { path, id, letter, failure, queue, position } = item;
   const stream = streamAt(store, path);
-  if (letter === undefined || stream?.id !== id || stream.isGone || position >= stream.start)
-    return undefined;
-  return `group ${name} has dead letters with data that stream ${path} has dropped; to erase that too, run ${quotedCommand('groups discard', [name, path])}`;
+  if (stream?.id !== id || stream.isGone || position >= stream.start) return undefined;
+  if (letter === undefined && failure === undefined) return undefined;
+  const copy = letter === undefined ? 'a failure whose error may quote' : 'dead letters with';
+  const remedy =
+    queue === 'parked'
+      ? `run ${quotedCommand('groups discard', [name, path])}`
+      : workerRemedy(name);
+  return `group ${name} has ${copy} data that stream ${path} has dropped; to erase that too, ${remedy}`;
 }
 
 function itemHold(store: KeyValues, { name }: Group, item: WorkItem): string | undefined {

@@ -154,6 +154,27 @@ for (const isTiered of sized([true], [false, true])) {
   );
 }
 
+t.test('a parked failure that quotes dropped data is named', async (t) => {
+  const site = await Site.start();
+  const scenario = async (): Promise<void> => {
+    const streams = await site.openStreams();
+    await streams.create('p/1', { content: [secrets[0]] });
+    const options = { prefix: 'p/', attempts: 1, onError: () => undefined };
+    const worker = await streams.consume('g', options, ({ messages }) => {
+      throw new Error(`invalid ${String(messages[0])}`);
+    });
+    await site.cluster.sleep(2000);
+    await worker.close();
+    t.same((await site.erase()).liveCopies, [], 'the stream still has the data');
+    await streams.trim('p/1', 'end');
+    const { liveCopies } = await site.erase();
+    t.match(liveCopies.join(), /^group g has a failure .* run 'loglog groups discard g p\/1'$/);
+    await streams.groups.discard('g', { path: 'p/1' });
+    t.same([(await site.erase()).liveCopies, site.secretsOnDisks], [[], []]);
+  };
+  await site.cluster.clock.run(scenario());
+});
+
 t.test("a client's last append leaves no trace of a deleted stream", async (t) => {
   const site = await Site.start();
   const scenario = async (): Promise<void> => {
