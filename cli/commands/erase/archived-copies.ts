@@ -1,4 +1,4 @@
-/** The places in archives that still have erased data. No reader and no new backup gets it from there. */
+/** The places in archives that still have erased data. No reader and no new backup gets it from there, but a restore can. */
 import type { Survey } from '../../../proto/erasure.js';
 import type { ErasureNodes } from './erasure-nodes.js';
 

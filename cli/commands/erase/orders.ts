@@ -65,7 +65,7 @@ function reasonsOf(
   if (archive !== undefined && !given.trimArchive)
     reasons.push(
       `the archive ${archive} has the history of ${subject} with its deleted data, and so will new backups; ` +
-        `--trim-archive ${isTiered ? 'copies all tiered data once, and ' : ''}deletes that history, so that you can no longer restore an earlier point`,
+        `--trim-archive ${isTiered ? 'copies all tiered data once, and ' : ''}removes that history from new backups at once, and from the archive after 24 hours, when you can no longer restore an earlier point`,
     );
   return reasons;
 }

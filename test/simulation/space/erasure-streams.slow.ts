@@ -135,7 +135,8 @@ for (const isTiered of sized([true], [false, true])) {
         await site.dropSecrets(streams, () => site.cluster.sleep(6000));
         await t.rejects(site.erase(), {
           code: 'CONDITION_FAILED',
-          message: /log _machines .* run 'loglog reclaim --erase --trim-archive'$/,
+          message:
+            /log _machines .* from the archive after 24 hours.* run 'loglog reclaim --erase --trim-archive'$/,
         });
         t.same(site.secretsOnDisks, []);
         await site.cluster.sleep(70_000);
