@@ -61,6 +61,8 @@ export interface UntrimmedPart {
   readonly isMixed: boolean;
   /** Whether tiered streams may refer to the part. */
   readonly isTiered: boolean;
+  /** The epochs of the named producers whose last entry is in the part. */
+  readonly producerEpochs: readonly number[];
 }
 
 /** One replica of a log that has records of machines, or once had. */

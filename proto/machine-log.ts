@@ -12,17 +12,21 @@ export const machineLogName = '_machines';
 
 const nameSuffix = `.${machineLogName}`;
 const idSuffix = '-machines';
-/** A log name has at most 63 characters. */
-const stemLengthMax = 63 - nameSuffix.length;
+const nameLengthMax = 63;
 
 /** `mixed` is a log with machines, as an earlier release has left it. Its leader is about to examine or separate it. */
 export type LogContent = 'unused' | 'entries' | 'machines' | 'mixed';
 
 /** The name of the log that receives the machines of this one, or of the default log. */
 export function machineLogOf(name: string | undefined): string {
-  if (name === undefined) return machineLogName;
-  if (name.length <= stemLengthMax) return name + nameSuffix;
-  return `${name.slice(0, stemLengthMax - 9)}.${hash('sha256', name).slice(0, 8)}${nameSuffix}`;
+  return name === undefined ? machineLogName : suffixedLogName(name, nameSuffix);
+}
+
+/** If the result would be too long for a log name, a hash replaces the end of `name`. */
+export function suffixedLogName(name: string, suffix: string): string {
+  const stemLengthMax = nameLengthMax - suffix.length;
+  if (name.length <= stemLengthMax) return name + suffix;
+  return `${name.slice(0, stemLengthMax - 9)}.${hash('sha256', name).slice(0, 8)}${suffix}`;
 }
 
 export function isMachineLog(name: string | undefined): boolean {

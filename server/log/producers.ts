@@ -112,6 +112,13 @@ export class Producers {
     return this.#unnamed.get(id) ?? this.#named.get(id);
   }
 
+  /** The epochs of the named producers whose newest batch begins in this range. */
+  namedEndingIn(from: number, to: number): number[] {
+    return [...this.#named.values()].flatMap(({ epoch, last }) =>
+      last !== null && last.offset >= from && last.offset < to ? epoch : [],
+    );
+  }
+
   /** Applies the next batch of the log. */
   apply(header: BatchHeader): void {
     const { producer: id } = header;

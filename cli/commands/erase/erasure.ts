@@ -34,9 +34,9 @@ import { erasableStreams } from '../../../streams/service/stream-erasure.js';
 import type { ArchivedCopy } from './archived-copies.js';
 import { archivedCopies } from './archived-copies.js';
 import { ErasureNodes } from './erasure-nodes.js';
-import { copyEntries, hasEntries } from './move-entries.js';
+import { EntryMove } from './move-entries.js';
 import type { Orders, Unordered } from './orders.js';
-import { destinationOf, isOrdered, numbered, ordersNeeded } from './orders.js';
+import { isOrdered, numbered, ordersNeeded } from './orders.js';
 
 /** The pause between two surveys doubles, because nodes log each administrative call. */
 const pollMsMin = 25;
@@ -52,6 +52,8 @@ export interface Erased {
   readonly nodes: readonly string[];
   readonly archives: readonly ArchivedCopy[];
   readonly liveCopies: readonly string[];
+  /** The logs that have received entries in this run. */
+  readonly movedTo: readonly string[];
 }
 
 /** A built-in machine in one log. */
@@ -72,6 +74,7 @@ export class Erasure {
   /** What only an operator can remove. */
   readonly #holds = new Set<string>();
   readonly #liveCopies = new Set<string>();
+  readonly #movedTo: string[] = [];
   readonly #offsets = new Map<string, number>();
   /** By node, the directories of the stores that it has rewritten. */
   readonly #rewritten = new Map<string, Set<string>>();
@@ -112,7 +115,7 @@ export class Erasure {
     if (untrimmedIn(last).size > 0) throw remains(['a log has changed during the erasure']);
     this.awaited = ['the archive is being listed'];
     const archives = await archivedCopies(this.#nodes, last);
-    return { nodes, archives, liveCopies: [...this.#liveCopies] };
+    return { nodes, archives, liveCopies: [...this.#liveCopies], movedTo: this.#movedTo };
   }
 
   async #purge(target: Target, surveys: Surveys): Promise<void> {
@@ -144,13 +147,21 @@ export class Erasure {
       this.awaited = [`${subject} is being trimmed at offset ${before}`];
       try {
         const hasMoved = replicas.some((replica) => replica.hasMoved);
-        const isMixed = part.isMixed || (hasMoved && (await hasEntries(client, before, signal)));
-        const found = { ...part, log, isMixed };
-        if (!isOrdered(found, this.#orders)) unordered.push(found);
-        else if (replicas.every(({ holds }) => holds.length === 0)) {
-          if (isMixed) await copyEntries(client, destinationOf(log), before, signal);
+        const move = new EntryMove(client, log, before, signal);
+        const hasEntries = hasMoved && (await move.hasEntries());
+        const found = { ...part, log, isMixed: part.isMixed || hasEntries };
+        if (!isOrdered(found, this.#orders)) {
+          const plan = found.isMixed ? await move.plan(part.producerEpochs) : undefined;
+          unordered.push({ ...found, plan });
+        } else if (replicas.every(({ holds }) => holds.length === 0)) {
+          if (hasMoved) await move.advanceCursors();
+          if (hasEntries) this.#movedTo.push(await move.copy());
           if (part.isTiered) await this.#repack(targets, log, before);
-          await client.trim(before, { signal, timeoutMs: trimTimeoutMs });
+          await client
+            .trim(before, { signal, timeoutMs: trimTimeoutMs })
+            .catch((error: unknown) => {
+              throw hasMoved ? withoutTrimAdvice(error) : error;
+            });
         }
       } catch (error) {
         if (signal.aborted) throw error;
@@ -256,6 +267,13 @@ export function remains(
 ): LogLogError {
   const start = code === 'DEADLINE' ? 'the erasure has timed out' : 'deleted data remains';
   return new LogLogError(code, `${start}: ${numbered(reasons)}; then repeat this command`);
+}
+
+/** A trim that a cursor prevents advises a shorter one, which the move neither needs nor checks. */
+function withoutTrimAdvice(error: unknown): unknown {
+  const { code, end } = asLogLogError(error);
+  if (code !== 'CONDITION_FAILED' || end === undefined) return error;
+  return new LogLogError(code, `a cursor was set to offset ${end} while the entries were copied`);
 }
 
 /** Omits a named log whose old records are only those of an application's machines. */

@@ -3,7 +3,7 @@ import { KeyValueStore } from '../../../machine/store/key-value-store.js';
 import { CommandCodec } from '../../../machine/command.js';
 import type { Command } from '../../../machine/machine-options.js';
 import { snapshotOf } from '../../../machine/snapshots/detached-snapshot.js';
-import type { Batch, BatchKind } from '../../../proto/batch.js';
+import type { Batch, BatchKind, ProducerId } from '../../../proto/batch.js';
 import { buildBatch } from '../../../proto/batch.js';
 import { encodeEntries } from '../../../proto/entries.js';
 import { headerBytes } from '../../../proto/limits.js';
@@ -36,7 +36,7 @@ export class MixedLog {
   isCheckpointed = false;
   readonly #batches: Batch[] = [];
   readonly #state: LogState;
-  #session: { readonly epoch: number; sequence: number } | undefined;
+  #session: { readonly producer: ProducerId; readonly epoch: number; sequence: number } | undefined;
 
   private constructor(state: LogState) {
     this.#state = state;
@@ -82,9 +82,10 @@ export class MixedLog {
   }
 
   /** All further data batches belong to this producer. */
-  openProducer(): void {
-    this.#session = { epoch: this.end, sequence: 0 };
-    this.#add('open', Buffer.alloc(0));
+  openProducer(name?: string): void {
+    const producer = producerIdOf({ session: 1, ...(name !== undefined && { producer: name }) });
+    this.#session = { producer, epoch: this.end, sequence: 0 };
+    this.#add('open', encodeEntries(name === undefined ? [] : [Buffer.from(name)]));
   }
 
   entry(text: string, bytes = 0): void {
@@ -130,7 +131,7 @@ export class MixedLog {
     const place = { offset, term: Math.max(1, lastTerm), timeMs: lastTimeMs + 1 };
     const own = kind === 'data' || kind === 'open' ? this.#session : undefined;
     const origin = own && {
-      producer: producerIdOf({ session: 1 }),
+      producer: own.producer,
       epoch: own.epoch,
       sequence: (own.sequence += 1),
     };
