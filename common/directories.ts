@@ -8,8 +8,8 @@ import { assignOwner } from './file-owner.js';
 import { systemCodeOf } from './system-codes.js';
 
 /** Like a recursive `mkdir`, which would report ENOENT for EDQUOT. Returns the first directory that is new. */
-export async function makeDirectories(path: string): Promise<string | undefined> {
-  const mode = await creationMode(path, 0o777);
+export async function makeDirectories(path: string, modeMax = 0o777): Promise<string | undefined> {
+  const mode = await creationMode(path, modeMax);
   try {
     const first = await mkdir(path, { recursive: true, mode });
     if (first !== undefined) assignOwners(resolve(first), resolve(path));
@@ -17,7 +17,7 @@ export async function makeDirectories(path: string): Promise<string | undefined>
   } catch (error) {
     if (systemCodeOf(error) !== 'ENOENT' || dirname(path) === path) throw error;
   }
-  const first = await makeDirectories(dirname(path));
+  const first = await makeDirectories(dirname(path), modeMax);
   await mkdir(path, { mode });
   assignOwner(path);
   return first ?? path;

@@ -30,10 +30,14 @@ export interface FileHandle {
   close(): Promise<void>;
 }
 
-export async function openHandle(path: string, flags: string | number): Promise<FileHandle> {
+export async function openHandle(
+  path: string,
+  flags: string | number,
+  modeMax = 0o666,
+): Promise<FileHandle> {
   const creates =
     typeof flags === 'string' ? !flags.startsWith('r') : (flags & fs.constants.O_CREAT) !== 0;
-  const mode = creates ? await creationMode(path, 0o666) : undefined;
+  const mode = creates ? await creationMode(path, modeMax) : undefined;
   const handle = await (avoidsBusyPool() ? openDescriptor : openPooled)(path, flags, mode);
   if (creates) assignOwner(path);
   return handle;
@@ -67,8 +71,9 @@ async function openDescriptor(
 export async function writeSyncedFile(
   path: string,
   pieces: Iterable<Buffer> | AsyncIterable<Buffer>,
+  modeMax?: number,
 ): Promise<void> {
-  const handle = await openHandle(path, 'w');
+  const handle = await openHandle(path, 'w', modeMax);
   try {
     let position = 0;
     for await (const piece of pieces) {

@@ -1,8 +1,10 @@
 /** `loglog backup`: copies the logs of a cluster into a directory, and later what was added since. */
-import { existsSync } from 'node:fs';
+import { existsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { Command } from 'commander';
+import { isOpenToOthers, otherBits } from '../../common/creation-mode.js';
 import { dataDirectoryAbove } from '../../common/directories.js';
+import { isBackup } from '../../common/own-content.js';
 import { createPrivateDirectory } from '../../common/private-directory.js';
 import { formatSize } from '../../common/wording.js';
 import { LogLogError } from '../../proto/errors.js';
@@ -111,8 +113,12 @@ async function prepareLocation(
 ): Promise<void> {
   const directories = log === undefined ? [backup] : [logLocation(backup, log), backup];
   const manifest = directories.map((each) => join(each, 'backup')).find(existsSync);
-  if (manifest !== undefined) await createPrivateDirectory(backup);
+  const exists = existsSync(backup) && statSync(backup).isDirectory();
+  if (exists) await createPrivateDirectory(backup);
   await keepPrivate(manifest ?? data, backup);
+  // A named log can be backed up into a directory with other content, which stays open.
+  if (exists && manifest === undefined && isOpenToOthers(statSync(backup)) && !isBackup(backup))
+    process.umask(process.umask(otherBits) | otherBits);
   if (data === undefined) return;
   if (manifest !== undefined && (await isWorldReadable(manifest)) && !(await isWorldReadable(data)))
     warn(`${backup} is readable by all users, unlike the data directory; restrict it with chmod`);

@@ -72,8 +72,11 @@ export interface Disk {
   open(path: string, mode: 'read' | 'write' | 'create', unit?: WriteUnit): Promise<DiskFile>;
   /** Names in a directory, sorted; of a missing directory, none. */
   list(directory: string): Promise<string[]>;
-  /** Also creates its parents. `private` is for the top directory of data or a copy; see private-directory.ts. */
-  makeDirectory(directory: string, access?: 'private'): Promise<void>;
+  /**
+   * Also creates its parents. `private` is for the top directory of data or a copy; see private-directory.ts. With `group`, new
+   * directories deny access to users outside their group.
+   */
+  makeDirectory(directory: string, access?: 'private' | 'group'): Promise<void>;
   rename(from: string, to: string): Promise<void>;
   remove(path: string): Promise<void>;
   /** Removes a directory with everything in it. */

@@ -7,6 +7,7 @@ import type { UnsyncedFile } from './direct-file.js';
 import { DirectFile } from './direct-file.js';
 import type { Disk, DiskFile, WriteUnit } from './disk.js';
 import { blockBytes } from './disk.js';
+import { closedDirectoryMode } from '../../common/creation-mode.js';
 import { makeDirectories } from '../../common/directories.js';
 import type { DirectoryGuard } from '../../common/directory-guard.js';
 import { readdir, rename, rm, stat, statfs, unlink } from '../../common/file-calls.js';
@@ -105,12 +106,15 @@ function located(path: string, { guard }: SystemDiskOptions): string {
 
 async function makeDirectory(
   path: string,
-  access: 'private' | undefined,
+  access: 'private' | 'group' | undefined,
   options: SystemDiskOptions,
 ): Promise<void> {
   const location = located(path, options);
-  const make = access === 'private' ? makePrivateDirectories : makeDirectories;
-  const first = await attempt(`create directory ${path}`, make(location));
+  const making =
+    access === 'private'
+      ? makePrivateDirectories(location)
+      : makeDirectories(location, access === 'group' ? closedDirectoryMode : undefined);
+  const first = await attempt(`create directory ${path}`, making);
   if (first === undefined) return;
   // On Windows, mkdir may return its path with a namespace prefix.
   const { length } = toNamespacedPath(first);

@@ -82,8 +82,9 @@ t.test('existing directories keep their group, and what is inside them stays sha
     t.equal(await modeOf(path), 0o750);
     t.equal(git('status', '--porcelain', '--', path), '', path);
   }
-  for (const path of ['shared/jobs', 'shared/sum', 'shared/logs', 'shared-archive/logs/orders'])
+  for (const path of ['shared/jobs', 'shared/sum', 'shared/logs'])
     t.equal(await modeOf(path), 0o755, path);
+  t.equal(await modeOf('shared-archive/logs/orders'), 0o750);
 });
 
 t.test('destinations that were created beforehand', async (t) => {

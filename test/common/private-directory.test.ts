@@ -1,19 +1,57 @@
 /** Existing directories that LogLog is given. test/cli/private-directories.slow.ts covers the commands. */
+import { execFileSync } from 'node:child_process';
 import { chmod, mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { Test } from 'tap';
 import t from 'tap';
 import { isIgnored } from '../../common/creation-mode.js';
 import { createPrivateDirectory } from '../../common/private-directory.js';
 import { Machine, open } from '../../index.js';
+import { FileStore } from '../../server/archive/stores/file-store.js';
+import { encodeManifest } from '../../server/log/backup-manifest.js';
 import { add } from '../machine/machine-fixture.js';
 import { untilArchived } from '../server/archive/archive-processes.js';
+import { loglogProgram } from '../support/program.js';
 import { temporaryDirectory } from '../support/temporary.js';
 
 const options = { skip: process.platform === 'win32' && 'needs file modes' };
 const modeOf = async (path: string): Promise<string> =>
   ((await stat(path)).mode & 0o7777).toString(8);
+
+const clusterId = 'a'.repeat(64);
+const manifest = encodeManifest({ clusterId, clusterName: 'test', segmentBytesMax: 2 ** 20 });
+
+/** Adds files and their directories with the modes of 0.13.0. */
+async function addOpen(top: string, content: Buffer | string, ...names: string[]): Promise<void> {
+  for (const name of names) {
+    await mkdir(dirname(join(top, name)), { recursive: true });
+    await writeFile(join(top, name), content);
+    await chmod(join(top, name), 0o644);
+    for (let path = dirname(name); path !== '.'; path = dirname(path))
+      await chmod(join(top, path), 0o755);
+  }
+}
+
+/** The entries that other users can read. Throws if the group cannot read one. */
+async function openIn(path: string): Promise<string[]> {
+  const names: string[] = [];
+  for (const name of (await readdir(path)).sort()) {
+    const { mode } = await stat(join(path, name));
+    if ((mode & 0o040) === 0) throw new Error(`the group cannot read ${name}`);
+    if ((mode & 0o007) !== 0) names.push(name);
+  }
+  return names;
+}
+
+function loglog(...args: string[]): void {
+  execFileSync(process.execPath, [loglogProgram, ...args], { stdio: 'pipe' });
+}
+
+t.beforeEach((t) => {
+  const umask = process.umask(0o022);
+  t.teardown(() => void process.umask(umask));
+});
 
 async function directoryWith(t: Test, mode: number, ...names: string[]): Promise<string> {
   const path = join(await temporaryDirectory(t), 'given');
@@ -56,12 +94,39 @@ t.test('a directory with other files is left as it is', options, async (t) => {
 });
 
 t.test('a backup is closed once, and can then be shared', options, async (t) => {
-  const path = await directoryWith(t, 0o755, 'backup', 'log');
-  await createPrivateDirectory(path);
-  t.equal(await modeOf(path), '750');
-  await chmod(path, 0o755);
-  await createPrivateDirectory(path);
-  t.equal(await modeOf(path), '755');
+  for (const name of ['backup', 'logs/orders/backup']) {
+    const path = await directoryWith(t, 0o755);
+    await addOpen(path, manifest, name);
+    await createPrivateDirectory(path);
+    t.equal(await modeOf(path), '750', name);
+    await chmod(path, 0o755);
+    await createPrivateDirectory(path);
+    t.equal(await modeOf(path), '755', name);
+  }
+});
+
+t.test('a directory that only resembles one of LogLog is left as it is', options, async (t) => {
+  const archive = `${clusterId}/0/backup`;
+  const cases: { foreign: string[]; manifests?: string[] }[] = [
+    { foreign: ['backup/dump.sql', 'log/app.log'] },
+    { foreign: ['backup', 'log'] },
+    { foreign: ['identity', 'hard-state'] },
+    { foreign: ['CURRENT', 'MANIFEST-000001'] },
+    { foreign: ['CURRENT', 'MANIFEST-000001', 'opened', 'notes.txt'] },
+    { foreign: [`${clusterId}/config.json`] },
+    { foreign: ['.bashrc'], manifests: [archive] },
+    { foreign: ['.git/HEAD'], manifests: [archive] },
+    { foreign: ['logs/app.log'], manifests: [archive] },
+    { foreign: ['logs/app.log'], manifests: ['logs/orders/backup'] },
+  ];
+  for (const { foreign, manifests = [] } of cases) {
+    const path = await directoryWith(t, 0o755);
+    await addOpen(path, 'text\n', '.gitignore', ...foreign);
+    await addOpen(path, manifest, ...manifests);
+    await createPrivateDirectory(path);
+    const rules = await readFile(join(path, '.gitignore'), 'utf8');
+    t.same([await modeOf(path), rules], ['755', 'text\n'], foreign.join());
+  }
 });
 
 async function runApplication(directory: string, archive: string, store: string): Promise<void> {
@@ -105,3 +170,55 @@ t.test('in a directory that must stay open, the content is closed', options, asy
     }
   }
 });
+
+t.test(
+  'in a directory with other content, only what LogLog creates is closed',
+  options,
+  async (t) => {
+    const made = (): Promise<string> => directoryWith(t, 0o755, '.bashrc');
+    const [data, archive, store] = [await directoryWith(t, 0o755), await made(), await made()];
+    for (const state of ['new', 'left open']) {
+      await runApplication(data, archive, store);
+      for (const path of [archive, store]) {
+        t.same([await modeOf(path), await openIn(path)], ['755', ['.bashrc']], state);
+        for (const name of await readdir(path))
+          await chmod(join(path, name), (await stat(join(path, name))).mode | 0o004);
+      }
+    }
+    // A source that all users can read does not restrict the umask of the command.
+    await chmod(dirname(data), 0o755);
+    execFileSync('chmod', ['-R', 'o+rX', data]);
+    const backup = await made();
+    loglog('backup', backup, '--log', '_machines', '--data', data);
+    t.same([await modeOf(backup), await openIn(backup)], ['755', ['.bashrc']], 'backup');
+  },
+);
+
+t.test('an archive closes neither `logs` nor files of another program', options, async (t) => {
+  const path = await directoryWith(t, 0o755);
+  await addOpen(path, '', 'logs/nginx/access.log');
+  await addOpen(path, manifest, `${clusterId}/0/backup`, `logs/orders/${clusterId}/0/backup`);
+  const store = new FileStore(pathToFileURL(path).href, path);
+  await store.copy(`${clusterId}/0/backup`, 'copied');
+  await store.put('written', [manifest]);
+  t.same(await store.get('copied'), manifest);
+  t.same([await openIn(path), await openIn(join(path, 'logs'))], [['logs'], ['nginx']]);
+});
+
+t.test(
+  'a running store closes its files in a directory that must stay open',
+  options,
+  async (t) => {
+    const path = await directoryWith(t, 0o1777);
+    const directory = await directoryWith(t, 0o755);
+    await using application = await open({ directory, handleSignals: false });
+    await using machine = await Machine.open(application.client, {
+      name: 'sum',
+      directory: path,
+      apply: add,
+    });
+    await machine.submit('1');
+    t.ok((await readdir(path)).includes('CURRENT'));
+    t.same([await modeOf(path), await openIn(path)], ['1777', ['.gitignore']]);
+  },
+);

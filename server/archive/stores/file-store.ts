@@ -1,8 +1,19 @@
-/** An object store in a directory, which several processes may share. */
+/**
+ * An object store in a directory, which several processes may share. The root may be a volume with other content, which stays
+ * open, so the store denies other users access to everything that it creates.
+ */
 import { randomUUID } from 'node:crypto';
+import { createReadStream } from 'node:fs';
 import { copyFile, mkdir, readdir, rm, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
+import {
+  closedDirectoryMode,
+  closedFileMode,
+  isOpenToOthers,
+} from '../../../common/creation-mode.js';
 import { openHandle, writeSyncedFile } from '../../../common/file-handle.js';
+import { unfinishedPrefix } from '../../../common/own-content.js';
+import { closeArchiveContent } from '../../../common/private-directory.js';
 import { systemClock } from '../../../common/system.js';
 import { DiskError } from '../../disk/disk.js';
 import { systemDisk as disk } from '../../disk/system-disk.js';
@@ -14,9 +25,6 @@ import { runStoreCall } from '../store-call.js';
 import { checkMounted } from './mount-check.js';
 
 const timeoutMs = 5 * 60_000;
-
-/** An object is written to the root under a name with this prefix, and then renamed. */
-const unfinishedPrefix = '.unfinished-';
 
 /** An unfinished file of this age was left by a crash. */
 const unfinishedAgeMsMax = 60 * 60_000;
@@ -32,7 +40,7 @@ export class FileStore implements ObjectStore {
     create: (prefix, signal) =>
       this.#call('put', prefix, signal, async () => {
         await this.#createRoot();
-        await disk.makeDirectory(join(this.#root, prefix));
+        await disk.makeDirectory(join(this.#root, prefix), 'group');
       }),
     check: (prefix, signal) =>
       this.#call('list', prefix, signal, () => this.#checkDirectory('list', prefix)),
@@ -56,7 +64,7 @@ export class FileStore implements ObjectStore {
 
   put(name: string, parts: readonly Buffer[], signal?: AbortSignal): Promise<void> {
     return this.#call('put', name, signal, () =>
-      this.#publish(name, (path) => writeSyncedFile(path, parts)),
+      this.#publish(name, (path) => writeSyncedFile(path, parts, closedFileMode)),
     );
   }
 
@@ -123,7 +131,7 @@ export class FileStore implements ObjectStore {
     await removeAbandoned(this.#root);
     try {
       await attempt(`write ${unfinished}`, write(unfinished));
-      if (lineage === undefined) await disk.makeDirectory(dirname(path));
+      if (lineage === undefined) await disk.makeDirectory(dirname(path), 'group');
       else if (name.includes('/', lineage.prefix.length)) await makeSubdirectory(dirname(path));
       await disk.rename(unfinished, path);
     } catch (error) {
@@ -135,8 +143,11 @@ export class FileStore implements ObjectStore {
 
   /** The root of a named log is protected by the archive around it, which the nodes of several users may share. */
   async #createRoot(): Promise<void> {
-    if (await isInArchive(this.#root)) await disk.makeDirectory(this.#root);
-    else await disk.makeDirectory(this.#root, 'private');
+    if (await isInArchive(this.#root)) await disk.makeDirectory(this.#root, 'group');
+    else {
+      await disk.makeDirectory(this.#root, 'private');
+      if (!this.#isRootPrivate) await closeArchiveContent(this.#root);
+    }
     this.#isRootPrivate = true;
   }
 
@@ -189,7 +200,7 @@ async function isInArchive(path: string): Promise<boolean> {
 /** Fails if the parent is missing. */
 async function makeSubdirectory(path: string): Promise<void> {
   try {
-    await attempt(`create directory ${path}`, mkdir(path));
+    await attempt(`create directory ${path}`, mkdir(path, closedDirectoryMode));
   } catch (error) {
     if (error instanceof DiskError && error.systemCode === 'EEXIST') return;
     throw error;
@@ -198,6 +209,9 @@ async function makeSubdirectory(path: string): Promise<void> {
 }
 
 async function copySyncedFile(from: string, to: string): Promise<void> {
+  // `copyFile` would also copy the mode of an object that an earlier release has written.
+  if (isOpenToOthers(await stat(from)))
+    return writeSyncedFile(to, createReadStream(from), closedFileMode);
   await copyFile(from, to);
   const handle = await openHandle(to, 'r+');
   try {
