@@ -14,6 +14,7 @@ import {
   writeSync,
 } from 'node:fs';
 import { crc32 } from 'node:zlib';
+import { closedFileMode } from '../../common/creation-mode.js';
 
 const headerBytes = 24;
 const hasGenerationFlag = 1;
@@ -61,7 +62,11 @@ export function writeChecksums(
   { pageBytes, position, sums }: ChecksumRecord,
   pages: readonly number[] | 'all',
 ): void {
-  const file = openSync(checksumPathOf(path), constants.O_WRONLY | constants.O_CREAT);
+  const file = openSync(
+    checksumPathOf(path),
+    constants.O_WRONLY | constants.O_CREAT,
+    closedFileMode,
+  );
   const write = (fields: readonly number[], at: number): void => {
     if (writeSync(file, encoded(fields), 0, 4 * fields.length, at) < 4 * fields.length)
       throw new Error(`short write to ${checksumPathOf(path)}`);

@@ -2,12 +2,15 @@
 import { execFileSync } from 'node:child_process';
 import { chmod, mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { Readable } from 'node:stream';
 import { pathToFileURL } from 'node:url';
 import type { Test } from 'tap';
 import t from 'tap';
 import { isIgnored } from '../../common/creation-mode.js';
 import { createPrivateDirectory } from '../../common/private-directory.js';
 import { Machine, open } from '../../index.js';
+import { findLibrary } from '../../machine/sqlite/sqlite-database.js';
+import { SqliteStore } from '../../machine/sqlite/sqlite-store.js';
 import { FileStore } from '../../server/archive/stores/file-store.js';
 import { encodeManifest } from '../../server/log/backup-manifest.js';
 import { add } from '../machine/machine-fixture.js';
@@ -222,3 +225,21 @@ t.test(
     t.same([await modeOf(path), await openIn(path)], ['1777', ['.gitignore']]);
   },
 );
+
+const hasSqlite = await findLibrary().then(
+  () => true,
+  () => false,
+);
+const withSqlite = { skip: options.skip || (!hasSqlite && 'needs SQLite') };
+
+t.test('a SQLite database and its snapshots are closed', withSqlite, async (t) => {
+  const path = await directoryWith(t, 0o755);
+  const withData = async (): Promise<string[]> =>
+    (await openIn(path)).filter((name) => name !== 'state.db.lock');
+  const store = await SqliteStore.open(join(path, 'state.db'), 'owner');
+  t.teardown(() => store.close());
+  const snapshot = store.copy();
+  t.same(await withData(), []);
+  await store.restore(Readable.from([...snapshot]), 0);
+  t.same(await withData(), []);
+});
