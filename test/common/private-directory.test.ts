@@ -243,3 +243,16 @@ t.test('a SQLite database and its snapshots are closed', withSqlite, async (t) =
   await store.restore(Readable.from([...snapshot]), 0);
   t.same(await withData(), []);
 });
+
+t.test('a directory of certificates is closed unless it has other files', options, async (t) => {
+  const path = await directoryWith(t, 0o755);
+  loglog('certs', 'ca', 'test', '--directory', path);
+  await chmod(path, 0o755);
+  await rm(join(path, '.gitignore'));
+  await writeFile(join(path, 'site.pem'), '');
+  loglog('certs', 'client', 'billing', '--directory', path);
+  t.same([await modeOf(path), isIgnored(path)], ['755', false]);
+  await rm(join(path, 'site.pem'));
+  loglog('certs', 'node', 'n1', 'localhost', '--directory', path);
+  t.same([await modeOf(path), isIgnored(path)], ['750', true]);
+});

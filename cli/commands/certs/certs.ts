@@ -1,9 +1,10 @@
 /** `loglog certs`: a CA, and certificates for the nodes and clients of a cluster. */
 import { Command, Option } from 'commander';
 import { createPrivateKey, X509Certificate } from 'node:crypto';
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, lstatSync, readFileSync, statSync } from 'node:fs';
 import { readFile, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { unlessFailed } from '../../../common/held-path.js';
 import { createPrivateDirectory } from '../../../common/private-directory.js';
 import { splitList } from '../../../common/parse/address.js';
 import { textOf } from '../../../common/text.js';
@@ -46,7 +47,7 @@ export function certsCommand(): Command {
       .action(async (clusterName: string, options: CertsOptions) => {
         checkName('cluster name', clusterName);
         checkNoAuthority(options);
-        await createPrivateDirectory(options.directory);
+        await createPrivateDirectory(options.directory, hasOnlyOwnCertificates);
         const certified = await (await loadAuthority()).create(clusterName, options.days);
         await save(options, authorityName, certified);
       }),
@@ -82,7 +83,7 @@ async function exportClient(secret: string, name: string, options: CertsOptions)
   if (name.toLowerCase() === secretAuthorityName) throw overwriteError(name, caPath);
   const { certificatesOf } = await import('../../../common/secret/secret-certificates.js');
   const { cert: certificate, key, ca } = await certificatesOf(secret, { commonName: name, days });
-  await createPrivateDirectory(directory);
+  await createPrivateDirectory(directory, hasOnlyOwnCertificates);
   await save(options, name, { certificate, key });
   // During a rotation, `ca` continues with the CA of the old secret, which the file would then trust permanently.
   await replaceFile(caPath, new X509Certificate(ca).toString(), 0o644);
@@ -116,13 +117,36 @@ async function openAuthority({ directory }: CertsOptions): Promise<CertificateAu
     };
     const authority = await (await loadAuthority()).open(pem);
     const problem = problemOfAuthority(pem, authority.clusterName);
-    if (problem === undefined) return authority;
-    throw new LogLogError('CONFIG_INVALID', `the CA in ${directory} ${problem}`);
+    if (problem !== undefined)
+      throw new LogLogError('CONFIG_INVALID', `the CA in ${directory} ${problem}`);
+    await createPrivateDirectory(directory, hasOnlyOwnCertificates);
+    return authority;
   } catch (error) {
     if (error instanceof LogLogError) throw error;
     const message = `cannot read the CA in ${directory}: ${String(error)}; create one with 'loglog certs ca'`;
     throw new LogLogError('CONFIG_INVALID', message, { cause: error });
   }
+}
+
+/**
+ * Whether the directory has nothing but certificates from a CA of LogLog, and their keys. A file with another owner or group was
+ * handed to a user who could no longer reach it in a closed directory.
+ */
+function hasOnlyOwnCertificates(directory: string, names: readonly string[]): boolean {
+  const certificateIn = (name: string): X509Certificate | undefined =>
+    unlessFailed(() => new X509Certificate(readFileSync(join(directory, name))));
+  const created = certificateIn(`${authorityName}.pem`);
+  const authorities = [
+    created?.subjectAltName?.startsWith('URI:loglog://') === true ? created : undefined,
+    certificateIn(`${secretAuthorityName}.pem`),
+  ].filter((each) => each !== undefined);
+  const { uid, gid } = statSync(directory);
+  return names.every((name) => {
+    const stats = lstatSync(join(directory, name));
+    if (!stats.isFile() || stats.uid !== uid || stats.gid !== gid) return false;
+    const certificate = certificateIn(name) ?? certificateIn(name.replace(/-key\.pem$/, '.pem'));
+    return authorities.some(({ subject }) => certificate?.issuer === subject);
+  });
 }
 
 /** Why a certificate that this CA signs would not verify. */
