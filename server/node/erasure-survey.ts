@@ -3,7 +3,7 @@
  * is gone, whatever the replicas believe.
  */
 import { basename, join, resolve } from 'node:path';
-import { ignoreFileName } from '../../common/ignore-file.js';
+import { isPlaceholder } from '../../common/ignore-file.js';
 import type {
   ErasureService,
   LogSurvey,
@@ -224,14 +224,14 @@ function closedReplica(path: string, hosted: HostedReplica | undefined): Obstacl
   return [{ reason: `${path} has a ${record.state} copy of log ${name}; ${remedy}`, waitMs: 0 }];
 }
 
-async function storesIn(disk: Disk, directory: string): Promise<string[]> {
+export async function storesIn(disk: Disk, directory: string): Promise<string[]> {
   const shards = join(directory, 'streams', shardStoresName);
   const ids = await disk.list(shards);
   const paths = [join(directory, 'jobs'), join(directory, 'streams')];
   const stores: string[] = [];
   for (const path of [...paths, ...ids.map((id) => join(shards, id))]) {
     const names = await disk.list(path);
-    if (names.some((name) => name !== ignoreFileName && name !== shardStoresName))
+    if (names.some((name) => !isPlaceholder(name) && name !== shardStoresName))
       stores.push(resolve(path));
   }
   return stores;

@@ -6,13 +6,16 @@ import { Readable } from 'node:stream';
 import { pathToFileURL } from 'node:url';
 import type { Test } from 'tap';
 import t from 'tap';
+import { withStoredStates } from '../../cli/commands/salvage/stored-state.js';
 import { isIgnored } from '../../common/creation-mode.js';
 import { createPrivateDirectory } from '../../common/private-directory.js';
 import { Machine, open } from '../../index.js';
 import { findLibrary } from '../../machine/sqlite/sqlite-database.js';
 import { SqliteStore } from '../../machine/sqlite/sqlite-store.js';
 import { FileStore } from '../../server/archive/stores/file-store.js';
+import { systemDisk } from '../../server/disk/system-disk.js';
 import { encodeManifest } from '../../server/log/backup-manifest.js';
+import { storesIn } from '../../server/node/erasure-survey.js';
 import { add } from '../machine/machine-fixture.js';
 import { untilArchived } from '../server/archive/archive-processes.js';
 import { loglogProgram } from '../support/program.js';
@@ -255,4 +258,17 @@ t.test('a directory of certificates is closed unless it has other files', option
   await rm(join(path, 'site.pem'));
   loglog('certs', 'node', 'n1', 'localhost', '--directory', path);
   t.same([await modeOf(path), isIgnored(path)], ['750', true]);
+});
+
+t.test('a directory with only placeholders is not a store', async (t) => {
+  const data = await directoryWith(t, 0o755);
+  await addOpen(data, '', 'streams/.DS_Store', 'jobs/CURRENT');
+  t.same(await storesIn(systemDisk, data), [join(data, 'jobs')]);
+  const missing = join(data, 'missing');
+  const salvage = withStoredStates([join(data, 'streams'), missing], () => Promise.resolve());
+  await t.rejects(
+    salvage,
+    { message: /ENOENT.*missing/ },
+    'salvage skips it, and reaches the next path',
+  );
 });

@@ -2,7 +2,7 @@
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { basename, join } from 'node:path';
-import { ignoreFileName } from '../../../common/ignore-file.js';
+import { isPlaceholder } from '../../../common/ignore-file.js';
 import { isDiskFull, StoreDamaged } from '../../../machine/failures.js';
 import type { Database } from '../../../machine/level/level-database.js';
 import { explainedByDamage, openDatabase } from '../../../machine/level/level-database.js';
@@ -71,7 +71,7 @@ function isUnusedStreamStore(path: string): boolean {
   return (
     basename(path) === 'streams' &&
     statSync(path).isDirectory() &&
-    readdirSync(path).every((name) => name === ignoreFileName)
+    readdirSync(path).every(isPlaceholder)
   );
 }
 
