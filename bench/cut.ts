@@ -28,6 +28,8 @@ function summary(durationsMs: readonly number[]): string {
 }
 
 async function measure(loglog: LogLog, writes: readonly Write[], turns: number): Promise<string[]> {
+  // The first write to a log opens it.
+  for (const write of writes) await write();
   const load = { isOver: false, longestMs: 0 };
   const writer = async (_: unknown, first: number): Promise<void> => {
     for (let at = first; !load.isOver; at += 1) {
