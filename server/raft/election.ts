@@ -54,7 +54,8 @@ export function onGone(core: Core, peer: NodeId): void {
  */
 export function onStepAside(core: Core): void {
   const { state, options } = core;
-  if (state.role.type !== 'leader') return;
+  // A leader may have lost its quorum a moment earlier, and must abstain all the same.
+  if (state.role.type === 'follower' && state.role.leader !== null) return;
   becomeFollower(core, state.term, null);
   state.abstainsUntilTick = state.tick + abstentionTimeouts * options.electionTicks;
 }

@@ -75,6 +75,8 @@ export class LeaderWatch {
   readonly #parts: LeaderWatchParts;
   readonly #unitMs: number;
   #delay: Delay | undefined;
+  /** The last term that this node has led, until it steps aside. */
+  #ledTerm: number | undefined;
   #testCount = 0;
   #steppedAsideMs = -Infinity;
   #holdOffMs = 0;
@@ -102,8 +104,10 @@ export class LeaderWatch {
   tick(): void {
     const { driver } = this.#parts;
     if (this.#delay?.term !== driver.role.term) this.#delay = undefined;
-    if (driver.role.role === 'leader') this.#stepAsideIfReplaceable();
+    if (driver.role.role === 'leader') this.#ledTerm = driver.role.term;
     else this.#observeLeader();
+    // The followers of a leader that has lost its quorum still receive its queued messages, and would elect it again.
+    if (this.#ledTerm === driver.role.term) this.#stepAsideIfReplaceable();
     this.#updateReport();
   }
 
@@ -177,6 +181,7 @@ export class LeaderWatch {
       ? Math.min(holdOffGrowth * this.#holdOffMs, slowMs)
       : holdOffMsMin;
     this.#steppedAsideMs = clock.monotonicMs();
+    this.#ledTerm = undefined;
     driver.step({ type: 'stepAside' });
     // The followers would not campaign while the queued messages arrive.
     links.restart();

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { leadB, optionsOfB, sent, startB, tick } from './single.js';
+import { from, leadB, optionsOfB, sent, startB, tick } from './single.js';
 
 t.test('a leader that steps aside campaigns only if the others elect no leader', async (t) => {
   const raft = leadB();
@@ -9,8 +9,17 @@ t.test('a leader that steps aside campaigns only if the others elect no leader',
   t.equal(sent(tick(raft), 'voteRequest').length, 2);
 });
 
-t.test('a node that no longer leads ignores the request', async (t) => {
+t.test('a leader that has just lost its quorum abstains too', async (t) => {
+  const raft = leadB();
+  tick(raft, optionsOfB.electionTicks + 1);
+  t.not(raft.role, 'leader');
+  raft.step({ type: 'stepAside' });
+  t.same(sent(tick(raft, 6 * optionsOfB.electionTicks - 1), 'voteRequest'), []);
+});
+
+t.test('a node that follows another leader ignores the request', async (t) => {
   const raft = startB();
+  raft.step(from('a', { type: 'heartbeat', term: 2, commitOffset: 0, round: 0 }));
   t.same(raft.step({ type: 'stepAside' }), []);
   tick(raft, 2 * optionsOfB.electionTicks);
   t.equal(raft.role, 'candidate');

@@ -3,6 +3,9 @@ import { testScenarios, testSeed } from './scenario-tests.js';
 
 testScenarios((name) => name.startsWith('leader/'));
 
+// The slow leader of the reserved log loses its quorum before it can step aside, and must not be elected again.
+testSeed('leader/slow-uplink', 11);
+testSeed('leader/slow-uplink', 15);
 // A shard's reader leaves its own node during an election of the default log.
 testSeed('leader/hung-disk', 20270102);
 // A write at the local node shares a revocation that fails at another node.
