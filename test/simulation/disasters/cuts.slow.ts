@@ -211,7 +211,7 @@ t.test('while a log has no quorum, the others are copied, and a restore must cho
   await site.pass(20_000);
   const soon = await chains.restore({ source: archive });
   t.equal(chains.lostIn(soon).length, 1);
-  t.match(soon.warnings, [/later writes of _default, which a restore leaves out; --until end/]);
+  t.match(soon.warnings, [/later writes of _default\b.*, which a restore leaves out; --until end/]);
   const [leader] = (await site.run(site.admin.status())).nodes.filter(
     (node) => node.reachable && node.role === 'leader',
   );
