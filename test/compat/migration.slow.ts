@@ -2,7 +2,7 @@
  * The move of the machines to logs of their own, on the stored data of 0.12.0, and the copies that span it.
  * migration-old-program.slow.ts has the checks that run 0.12.0 itself.
  */
-import { cp, mkdir, rename, rm, writeFile } from 'node:fs/promises';
+import { cp, mkdir, readdir, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { Test } from 'tap';
@@ -12,6 +12,7 @@ import { findLibrary } from '../../machine/sqlite/sqlite-database.js';
 import { Shell } from '../cli/shell.js';
 import { collect, textsOf } from '../client/helpers.js';
 import { untilArchived } from '../server/archive/archive-processes.js';
+import { until } from '../support/embedded-cluster.js';
 import { temporaryDirectory } from '../support/temporary.js';
 import { allLogs } from './archived-shop.js';
 import { current, loglog } from './releases.js';
@@ -85,7 +86,14 @@ t.test('an archive is restored to before, during and after the migration', async
   const machines = join(root, 'archive', 'logs', '_machines');
   await mkdir(join(root, 'archive', 'logs'), { recursive: true });
   await writeFile(machines, '');
-  const duringMs = await write(current, options, 'during');
+  const duringMs = await write(current, options, 'during', async (client) => {
+    // No cut is possible either, so the status shows lag although the default log is uploaded.
+    const { end } = await client.end();
+    await until('the upload of the default log', async () => {
+      const names = await readdir(join(root, 'archive'), { recursive: true });
+      return names.some((name) => Number(/tail.\d+-(\d+)$/.exec(name)?.[1]) >= end);
+    });
+  });
   await rm(machines);
   t.match(await restore(archive), {
     stderr: 'no complete copy of log _machines',
@@ -132,7 +140,12 @@ t.test('a backup job gains the reserved log, before it gives up the old machines
   await cp(backup, blocked, { recursive: true });
   await mkdir(join(blocked, 'logs', '_machines', 'unrelated'), { recursive: true });
   await t.rejects(backUp(blocked));
-  t.match(await restore(blocked), { latest: 'second' }, 'a failed run stops at the upgrade');
+  t.match(await restore(blocked), { latest: 'first', stderr: 'did not finish' }, 'the last cut');
+  t.match(
+    await restore(blocked, '--until', 'end'),
+    { latest: 'second' },
+    'a failed run stops at the upgrade',
+  );
 
   t.match(await backUp(), /_machines; [1-9]/);
   t.match(await restore(backup), { entries: /^first,second$/, latest: 'after' });

@@ -34,14 +34,19 @@ export interface StoredMigration {
 }
 
 /** Appends `text`, and sets the key `latest` to it. Returns a time between these writes and any later ones. */
-export async function write(release: Release, options: object, text: string): Promise<number> {
+export async function write(
+  release: Release,
+  options: object,
+  text: string,
+  untilUploaded: (client: Client) => Promise<unknown> = untilArchived,
+): Promise<number> {
   await using app = await release.library.open({ ...embedded, ...options });
   await app.client.append(text);
   await app.keys.set('latest', text);
   await sleep(20);
   const timeMs = Date.now();
   await sleep(20);
-  if ('archive' in options) await untilArchived(app.client);
+  if ('archive' in options) await untilUploaded(app.client);
   return timeMs;
 }
 
