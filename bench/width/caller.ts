@@ -62,13 +62,15 @@ async function measureCommands({ cli }: Feature): Promise<Usage> {
   const env = { ...process.env, LOGLOG_CLUSTER: task.server?.address };
   let peakBytes = 0;
   const run: RunCommand = async (args, input) => {
+    // A pipe cannot acknowledge, and earlier releases lack --exec.
+    const output = args.includes('--cursor') ? 'ignore' : 'pipe';
     const child = spawn(process.execPath, ['--import', reportPeak, program, ...args], {
       env,
-      stdio: ['pipe', 'pipe', 'pipe', 'pipe'],
+      stdio: ['pipe', output, 'pipe', 'pipe'],
     });
-    child.stdin.end(input);
-    child.stdout.resume();
-    const outputs = Promise.all([text(child.stderr), text(child.stdio[3] as Readable)]);
+    child.stdin?.end(input);
+    child.stdout?.resume();
+    const outputs = Promise.all([text(child.stderr as Readable), text(child.stdio[3] as Readable)]);
     const [[status], [errors, peak]] = await Promise.all([once(child, 'close'), outputs]);
     if (status !== 0) throw new Error(errors);
     peakBytes = Math.max(peakBytes, 1024 * Number(peak));

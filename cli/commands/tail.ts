@@ -7,6 +7,8 @@ import type { Client, Entry, ReadOptions } from '../../index.js';
 import { machineLogName } from '../../proto/machine-log.js';
 import type { DecodedOperation } from '../../streams/entry-decoder.js';
 import { decodeEntry, isRecord, lineOf } from '../../streams/entry-decoder.js';
+import type { BatchTarget, ExecOption } from '../shared/batch-target.js';
+import { batchTargetFor, execOption } from '../shared/batch-target.js';
 import type { ClusterOptions, JsonOption, NodeOption } from '../shared/command-options.js';
 import {
   clusterOption,
@@ -27,12 +29,13 @@ import { frameEntry } from '../shared/frames.js';
 import { Output } from '../shared/output.js';
 import { Interruption } from '../shared/interruption.js';
 import { tuneV8 } from '../shared/v8.js';
+import type { Parts } from './cursors/tail-cursor.js';
 import { tailCursor } from './cursors/tail-cursor.js';
 
 /** The names, offsets and time in a line of `--json`. */
 const jsonFieldsBytesMax = 100;
 
-interface TailCommandOptions extends ClusterOptions, NodeOption, JsonOption {
+interface TailCommandOptions extends ClusterOptions, NodeOption, JsonOption, ExecOption {
   readonly from: number | 'start' | 'end';
   readonly lineage?: number;
   readonly last?: number;
@@ -72,6 +75,7 @@ export function tailCommand(): Command {
       '--cursor <name>',
       'resume at this cursor and move it, unless a consumer holds it; --from, --last and --since apply only if it is new',
     )
+    .addOption(execOption('--cursor'))
     .option('-f, --follow', 'keep printing new entries until interrupted')
     .addOption(new Option('--limit <count>', 'stop after this many entries').argParser(parseLimit))
     .addOption(jsonOption())
@@ -84,16 +88,19 @@ export function tailCommand(): Command {
       'after',
       examples(
         'loglog tail --follow --from end',
-        'loglog tail --log orders --cursor export --follow',
+        'loglog tail --log orders --cursor export --follow --exec ./import.sh',
         'loglog tail --json --limit 10',
         'loglog tail --log _machines --last 20',
       ),
     )
     .action((options: TailCommandOptions) => {
       const interruption = new Interruption('the latest entries will be printed again');
+      const target = batchTargetFor('--cursor', options.cursor, options, interruption);
       const work = withClient(options, (client) =>
         withinDeadline(options.timeout, (signal) =>
-          withOutageNotices(client, options, () => tail(client, options, signal, interruption)),
+          withOutageNotices(client, options, () =>
+            tail(client, options, target, signal, interruption),
+          ),
         ),
       );
       return interruption.around(work, options);
@@ -103,6 +110,7 @@ export function tailCommand(): Command {
 async function tail(
   client: Client,
   options: TailCommandOptions,
+  target: BatchTarget | undefined,
   deadline: AbortSignal,
   interruption: Interruption,
 ): Promise<void> {
@@ -111,32 +119,33 @@ async function tail(
   const output = new Output();
   const from = (since ?? last) === undefined ? options.from : undefined;
   const range: ReadOptions = { from, since, last, limit, lineage, follow, node };
-  const mayDecode = options.log === machineLogName || (process.stdout.isTTY && !options.json);
+  const isTerminal = target?.isTerminal ?? process.stdout.isTTY;
+  const style = { json: options.json === true, isTerminal };
+  const mayDecode = options.log === machineLogName || (isTerminal && !options.json);
   const content = new LogContent(client, options.log);
   // A write fails after the loop has begun to wait for the next entry, which may never come.
   const signal = AbortSignal.any([deadline, output.ended]);
-  const printRecord = async (entry: Entry): Promise<void> => {
+  const formatRecord = async (entry: Entry): Promise<Parts> => {
     const decoded = (await content.holdsMachines({ signal })) ? decodeEntry(entry.data) : undefined;
-    await output.writeAll(partsOf(entry, decoded, options));
+    return partsOf(entry, decoded, style);
   };
-  const print = (entry: Entry): Promise<void> | undefined =>
-    mayDecode && isRecord(entry.data)
-      ? printRecord(entry)
-      : output.writeAll(partsOf(entry, undefined, options));
-  if (cursor !== undefined)
+  const format = (entry: Entry): Parts | Promise<Parts> =>
+    mayDecode && isRecord(entry.data) ? formatRecord(entry) : partsOf(entry, undefined, style);
+  if (cursor !== undefined && target !== undefined)
     return tailCursor({
       client,
-      cursor: { name: cursor, log: options.log },
+      cursor,
       range,
-      output,
-      signal: AbortSignal.any([deadline, interruption.listen()]),
-      printedBytesOf: ({ data }) =>
-        mayDecode && isRecord(data) ? Infinity : lineBytesOf(data, options),
-      print,
+      target,
+      interrupted: interruption.listen(),
+      deadline,
+      formattedBytesOf: ({ data }) => lineBytesOf(data, options),
+      format,
     });
   try {
     for await (const entry of client.read({ ...range, signal })) {
-      const waiting = print(entry);
+      const parts = format(entry);
+      const waiting = output.writeAll(parts instanceof Promise ? await parts : parts);
       if (waiting !== undefined) await waiting;
       if (output.ended.aborted) break;
     }
@@ -148,7 +157,7 @@ async function tail(
   }
 }
 
-/** Ignores the escapes for a terminal. */
+/** Ignores the escapes for a terminal, and the decoding of records. */
 function lineBytesOf({ length }: Buffer, { json }: TailCommandOptions): number {
   return json ? jsonFieldsBytesMax + Math.ceil(length / 3) * 4 : length + 1;
 }
@@ -156,15 +165,15 @@ function lineBytesOf({ length }: Buffer, { json }: TailCommandOptions): number {
 function partsOf(
   entry: Entry,
   decoded: readonly DecodedOperation[] | undefined,
-  options: TailCommandOptions,
-): readonly (Buffer | string)[] {
+  style: { readonly json: boolean; readonly isTerminal: boolean },
+): Parts {
   const { offset, end, time, data } = entry;
-  if (options.json) {
+  if (style.json) {
     const operations = decoded?.map((each) => ({ ...each, data: each.data.toString('base64') }));
     const json = JSON.stringify({ offset, end, time, data: data.toString('base64'), operations });
     return [`${operations === undefined ? json : printable(json)}\n`];
   }
   if (decoded !== undefined) return decoded.map((operation) => `${lineOf(operation)}\n`);
-  if (!process.stdout.isTTY) return frameEntry(data, 'line');
+  if (!style.isTerminal) return frameEntry(data, 'line');
   return [`${data.toString().split('\t').map(printable).join('\t')}\n`];
 }

@@ -13,6 +13,8 @@ const repeatMsMin = 100;
 const raiseMsMax = 100;
 
 export class Interruption {
+  /** Called at the first signal, and with `isFinal` just before a second one ends the process. */
+  onSignal: ((isFinal: boolean) => void) | undefined;
   readonly #controller = new AbortController();
   readonly #consequence: string;
   #first: { readonly name: NodeJS.Signals; readonly atMs: number } | undefined;
@@ -40,10 +42,12 @@ export class Interruption {
   }
 
   readonly #onSignal = (name: NodeJS.Signals): void => {
+    if (this.#first === undefined) this.onSignal?.(false);
     this.#first ??= { name, atMs: performance.now() };
     if (performance.now() - this.#first.atMs < repeatMsMin)
       return this.#controller.abort(new LogLogError('CANCELLED', `interrupted by ${name}`));
     warn(`ending at once; ${this.#consequence}`);
+    this.onSignal?.(true);
     void this.#raise(name);
   };
 

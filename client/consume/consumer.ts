@@ -67,10 +67,8 @@ const finalCodes: ReadonlySet<ErrorCode> = new Set(['UNKNOWN_LOG', 'CLOSED']);
 
 /** What `loglog tail` needs beyond the public options. */
 export interface CommandParts extends Pick<Placement, 'lineage' | 'node'> {
-  /** Called with the position at which each tenure begins, and the end of the entries when the consumer started. */
-  readonly onStart: (offset: number, dataEnd: number) => void;
-  /** Returns the position to save last, if it is to be before the progress. */
-  readonly rewindTo: () => number | undefined;
+  /** Called when a tenure begins, which is at the saved position. */
+  readonly onStart: () => void;
   readonly joinGroup?: JoinGroup;
 }
 
@@ -86,8 +84,6 @@ export interface ConsumerParts {
 
 export class Consumer implements LogWorker {
   readonly cluster: ClusterView;
-  /** The position of the cursor after the last save. Undefined if the consumer was not active at its end. */
-  finalOffset: number | undefined;
   readonly #parts: ConsumerParts;
   readonly #clock: Clock;
   readonly #lease: CursorLease;
@@ -254,7 +250,7 @@ export class Consumer implements LogWorker {
         const onExpiry = (tenure: Tenure): LogLogError => this.#expired(tenure);
         this.#tenure = new Tenure(this.#clock, { offset, epoch, lineage }, onExpiry);
         this.#tenure.extend(reply);
-        command?.onStart(offset, this.#dataEnd);
+        command?.onStart();
         return this.#tenure;
       }
       // A holder that this leader has not heard from may have crashed before the node started.
@@ -346,16 +342,15 @@ export class Consumer implements LogWorker {
     const tenure = this.#tenure;
     if (!this.#mayHold || this.cluster.closing.aborted) return;
     const what = `saving cursor ${shown(this.#parts.cursor.name)}`;
-    const offset = tenure && (this.#parts.command?.rewindTo() ?? tenure.done);
-    const hasProgress = tenure !== undefined && (offset !== tenure.saved || offset !== tenure.done);
+    const hasProgress = tenure !== undefined && tenure.done !== tenure.saved;
     // With nothing to save, an outage is not worth waiting for: the lease expires.
     const limits = {
       timeoutMs: Math.min(this.#lastSaveMs, hasProgress ? Infinity : releaseMsMax),
     };
     const work = async (signal: AbortSignal): Promise<void> => {
-      if (tenure === undefined || offset === undefined) return this.#lease.release(signal);
+      if (tenure === undefined) return this.#lease.release(signal);
       try {
-        this.finalOffset = await this.#lease.finish(tenure, offset, signal);
+        await this.#lease.finish(tenure, signal);
       } catch (error) {
         if (!historyCodes.has(asLogLogError(error).code)) throw error;
         await this.#lease.release(signal);

@@ -51,8 +51,9 @@ export class CursorLease {
     return this.#call(() => fieldsOf(tenure, tenure.done), signal);
   }
 
-  /** Saves `offset`, and releases the cursor. Returns where that is then. */
-  async finish(tenure: Tenure, offset: number, signal: AbortSignal): Promise<number | undefined> {
+  /** Saves the progress, and releases the cursor. */
+  async finish(tenure: Tenure, signal: AbortSignal): Promise<void> {
+    const offset = tenure.done;
     // The release must name the position even if it stays, because a save with an unknown outcome may have changed it.
     const move = () => tenure.moveTo(offset) ?? { expect: offset, offset };
     for (;;) {
@@ -60,7 +61,7 @@ export class CursorLease {
       const reply = await this.#call(fields, signal);
       if (tenure.accept(reply)) continue;
       if (reply.epoch !== undefined) await this.release(signal);
-      return reply.offset;
+      return;
     }
   }
 

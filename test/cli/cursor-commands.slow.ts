@@ -1,17 +1,14 @@
-/** `loglog cursors show`, `skip`, `set` and `remove`, and `tail --cursor` beside a consumer or into a reader that leaves. */
+/** `loglog cursors show`, `skip`, `set` and `remove`, and `tail --cursor` beside a consumer. */
 import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { once } from 'node:events';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Test } from 'tap';
 import t from 'tap';
-import { readerExitMs, rewindBytesMax } from '../../cli/commands/cursors/tail-cursor.js';
 import { deferred } from '../../common/call-scope.js';
 import type { Client, LogDelivery } from '../../index.js';
 import { connect, Node } from '../../index.js';
-import { collect } from '../client/helpers.js';
 import { freePorts, HostProcess, until } from '../support/host-process.js';
 import { ProcessCluster } from '../support/process-cluster.js';
 import { loglogProgram } from '../support/program.js';
@@ -88,7 +85,7 @@ t.test('a stuck consumer is a problem, cannot be tailed, and is repaired as advi
     t.match(text, new RegExp(`cannot send bad.* --offset ${failedAt} --log orders`));
   }
 
-  const tail = await shell.run(['tail', '--log', 'orders', '--cursor', name]);
+  const tail = await shell.run(['tail', '--log', 'orders', '--cursor', name, '--exec', 'cat']);
   t.same([tail.status, String(tail.stdout)], [6, '']);
   t.match(tail.stderr, `is held by process ${process.pid} on `);
   await follow(tail.stderr);
@@ -143,75 +140,10 @@ t.test('mistakes are refused, and change nothing', async (t) => {
   t.match(await client.cursors(), [{ name: 'kept', offset: 0 }]);
 });
 
-t.test('if its reader leaves, tail fails and puts the cursor back', async (t) => {
-  const log = await logWith('piped', Array<string>(2000).fill('x'.repeat(999)));
-  const tail = 'loglog tail --log piped --cursor export';
-  t.equal((await script(`${tail} --limit 5`)).status, 0);
-  const start = await log.cursor('export').position();
-  for (const flag of ['', '--follow']) {
-    // The reader stays long enough for a periodic save.
-    const { status, stderr } = await script(`${tail} ${flag} | (head -n 300; sleep 1) > /dev/null`);
-    t.equal(status, 1);
-    t.match(stderr, `entries from offset ${start} on may be unprocessed`);
-    t.equal(await log.cursor('export').position(), start);
-  }
-  t.equal(String((await script(`${tail} | wc -l`)).stdout).trim(), '1995');
-});
-
-t.test('tail finds that its reader has left, even if the backlog fits into the pipe', async (t) => {
-  const log = await logWith('short', ['a', 'b', 'c']);
-  const tail = 'loglog tail --log short --cursor export';
-  for (const flags of ['', '--follow', '--limit 2']) {
-    const { status, stderr } = await script(`${tail} ${flags} | head -n 1`);
-    t.same([status, await log.cursor('export').position()], [1, 0], stderr);
-  }
-  t.equal((await script(`${tail} | head -n 3`)).status, 0);
-  t.match(await log.cursors(), [{ lagBytes: 0 }]);
-});
-
-t.test('a signal that also ends the reader puts the cursor back', async (t) => {
-  const log = await logWith('interrupted', Array<string>(2000).fill('x'.repeat(999)));
-  const flags = ['--log', 'interrupted', '--cursor', 'export', '--cluster', addresses.join()];
-  // On a loaded machine, this process may close the pipe too late.
-  for (let delayMs = Infinity; delayMs > readerExitMs / 2;) {
-    await log.cursor('export').save(0);
-    const child = spawn(process.execPath, [loglogProgram, 'tail', ...flags]);
-    t.teardown(() => void child.kill('SIGKILL'));
-    const exited = once(child, 'exit');
-    await until('a save', async () => Number(await log.cursor('export').position()) > 0);
-    const signalledMs = performance.now();
-    child.kill('SIGINT');
-    await sleep(30);
-    await once(child.stdout.destroy(), 'close');
-    delayMs = performance.now() - signalledMs;
-    t.same(await exited, [null, 'SIGINT']);
-  }
-  t.equal(await log.cursor('export').position(), 0);
-});
-
-t.test('after a signal during a blocked write, tail repeats and splits no entry', async (t) => {
-  const entries = Array.from({ length: 20_000 }, (_, index) => `${index}`.padEnd(index % 200, '.'));
-  const log = await logWith('blocked', entries);
-  const flags = ['tail', '--log', 'blocked', '--cursor', 'export', '--cluster', addresses.join()];
-  const child = spawn(process.execPath, [loglogProgram, ...flags]);
-  t.teardown(() => void child.kill('SIGKILL'));
-  // Unlike a stream without a listener, it keeps its data when the process exits.
-  const chunks: Buffer[] = [];
-  child.stdout.on('readable', () => {});
-  await until('a save', async () => Number(await log.cursor('export').position()) > 0);
-  child.kill('SIGTERM');
-  await once(child, 'exit');
-  for await (const chunk of child.stdout) chunks.push(chunk as Buffer);
-  const before = Buffer.concat(chunks).toString();
-  const after = (await shell.run(flags)).stdout.toString();
-  t.ok(before !== '' && after !== '');
-  t.ok(before + after === `${entries.join('\n')}\n`);
-});
-
 t.test('tail stops at a limit within a page, and its cursor is there', async (t) => {
   const entries = Array.from({ length: 3000 }, (_, index) => `${index}`);
   await logWith('limited', entries);
-  const tail = ['tail', '--log', 'limited', '--cursor', 'export'];
+  const tail = ['tail', '--log', 'limited', '--cursor', 'export', '--exec', 'cat'];
   t.same(await shell.lines(...tail, '--limit', '1500'), entries.slice(0, 1500));
   t.same(await shell.lines(...tail), entries.slice(1500));
 });
@@ -261,20 +193,4 @@ t.test('after a remove, a process does not exit until it closes its consumer', a
   await child.stop();
   t.match(child.output, /^closed$/m);
   t.same(await log.cursors(), []);
-});
-
-t.test('with --follow, the cursor goes back by at most 16 MiB', async (t) => {
-  const entryBytes = 100_000;
-  const log = await logWith('long', Array<string>(260).fill('x'.repeat(entryBytes)));
-  const { status, stderr } = await script(
-    'loglog tail --log long --cursor export --follow | head -n 200 > /dev/null',
-  );
-  const entries = await collect(log.read());
-  const position = Number(await log.cursor('export').position());
-  const backBytes = Number(entries[199]?.end) - position;
-  t.equal(status, 1);
-  t.ok(backBytes <= rewindBytesMax && backBytes > rewindBytesMax - 2 ** 20, `${backBytes}`);
-  t.ok(entries.some(({ end }) => end === position));
-  await follow(stderr);
-  t.equal(await log.cursor('export').position(), 0);
 });

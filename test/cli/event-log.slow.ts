@@ -38,7 +38,7 @@ function start(t: Test, ...args: string[]) {
 }
 
 t.test('tail --cursor resumes after a limit, a closed output and a signal', async (t) => {
-  const tail = ['tail', '--log', 'orders', '--cursor', 'export', '--last', '2'];
+  const tail = ['tail', '--log', 'orders', '--cursor', 'export', '--last', '2', '--exec', 'cat'];
   await orders.append(['a', 'b', 'c']);
   t.same(await shell.lines(...tail, '--limit', '1'), ['b']);
   const unread = start(t, ...tail);
@@ -213,7 +213,7 @@ t.test('append, tail --cursor and cursors work on a stopped application', async 
   await application.close();
   const [local, target] = [new Shell(), ['--data', directory, '--log', 'notes']];
   t.equal(linesOf(await local.output(['append', ...target], 'a\nb\n')).length, 2);
-  t.same(await local.lines('tail', '--cursor', 'reader', ...target), ['a', 'b']);
+  t.same(await local.lines('tail', '--cursor', 'reader', '--exec', 'cat', ...target), ['a', 'b']);
   const { consumers } = await local.json('cursors', '--data', directory);
   t.match(consumers, [{ log: 'notes', name: 'reader', lagBytes: 0 }]);
 });

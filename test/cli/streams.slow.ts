@@ -16,7 +16,8 @@ t.test('JSON lines keep their digits, and a consumer resumes', async (t) => {
     status: 2,
     stderr: 'line 4 is not valid JSON',
   });
-  const consume = () => shell.lines('streams', 'tail', 'orders', '--consumer', 'c', '--no-follow');
+  const consume = () =>
+    shell.lines('streams', 'tail', 'orders', '--consumer', 'c', '--no-follow', '--exec', 'cat');
   t.same(await consume(), ['{"id":12345678901234567890}', '[1,"a, b"]']);
   const [offset] = await shell.lines('streams', 'append', 'orders', '4');
   t.same(await consume(), ['4']);
@@ -145,7 +146,7 @@ t.test('any JSON message is printed as one line', async (t) => {
 t.test('limits are set at creation and shown, and a consumer that is behind is told', async (t) => {
   const create = ['streams', 'append', 'recent', '--create', 'text/plain'];
   const limited = [...create, '--max-bytes', '4', '--max-age', '1d'];
-  const tail = ['streams', 'tail', 'recent', '--consumer', 'c', '--no-follow'];
+  const tail = ['streams', 'tail', 'recent', '--consumer', 'c', '--no-follow', '--exec', 'cat'];
   await shell.lines(...limited, 'a');
   t.same(await shell.lines(...tail), ['a']);
   await shell.lines(...limited, 'b', 'c', 'd');

@@ -4,7 +4,6 @@ import t from 'tap';
 import { internal } from '../../client/internal.js';
 import { deferred } from '../../common/call-scope.js';
 import type { HoldCursorRequest } from '../../proto/cursor-lease.js';
-import { trimPastCursors } from '../support/trim-past-cursors.js';
 import { ConsumerReplica, cursor } from './consumer-replica.js';
 import { EventSite } from './event-site.js';
 import { numbered } from './helpers.js';
@@ -200,7 +199,8 @@ t.test('the leader moves a cursor only for its holder, from its position', async
   t.equal(await move(0, 500), 900, 'a delayed copy');
   t.equal(await move(900, 950, { session: 2 }), 900, 'another session');
   t.equal(await move(900, 950, { epoch: epoch - 1 }), 900, 'an earlier epoch');
-  await t.rejects(move(900, 500), { message: /a move back must release/ });
+  for (const release of [false, true])
+    await t.rejects(move(900, 500, { release }), { message: /cannot move its cursor back/ });
   const point = { end: await site.end(), chain: '0'.repeat(64) };
   await t.rejects(hold({ epoch, move: { expect: 900, offset: 950, point } }), {
     code: 'HISTORY_CHANGED',
@@ -208,10 +208,6 @@ t.test('the leader moves a cursor only for its holder, from its position', async
   for (const fields of [{ name: 'machine/x' }, { session: 0 }, { leaseMs: 0 }])
     await t.rejects(hold(fields), { code: 'INVALID_ARGUMENT' });
 
-  const { dataEnd } = await site.run(site.log.end());
-  await move(900, dataEnd);
-  const { firstOffset } = await site.run(trimPastCursors(site.log));
-  t.ok(firstOffset > 0);
-  t.equal(await move(dataEnd, 0, { release: true }), firstOffset, 'a move back ends at the start');
-  t.equal(await move(firstOffset, dataEnd), firstOffset, 'after the release');
+  t.equal(await move(900, 950, { release: true }), 950);
+  t.equal(await move(950, 990), 950, 'after the release');
 });

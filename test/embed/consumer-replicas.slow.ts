@@ -148,7 +148,7 @@ await step(
       next: { offset },
       failure: { offset, error: 'SyntaxError' },
     });
-    t.equal((await shell.run(['tail', '--cursor', 'mailer'])).status, 6);
+    t.equal((await shell.run(['tail', '--cursor', 'mailer', '--exec', 'cat'])).status, 6);
     await shell.output(advice.split(' '));
     await lastIsSent();
   },

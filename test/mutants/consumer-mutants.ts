@@ -95,11 +95,6 @@ export const consumerMutations: readonly Mutation[] = [
     ';',
     'Consumer',
   ]),
-  breaks(holder, 'rewind-below-start', 'puts a cursor back before the start of the log', [
-    'Math.min(saved, store.tip.firstOffset)',
-    '0',
-    'CursorLeases',
-  ]),
   breaks(consumer, 'trimmed-entries-skipped', 'passes over trimmed entries silently', [
     'base.dataEnd > offset',
     'false',

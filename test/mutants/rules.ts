@@ -159,7 +159,7 @@ export const rules = {
   'an update is atomic': 'keeps the expiry, and keeps its place among the calls on its key',
   'a consumer misses nothing':
     'after a failure, a restore or a trim, and an idle one writes nothing',
-  'only the holder moves a cursor': 'and only forward, unless an operator or a rewind intervenes',
+  'only the holder moves a cursor': 'and only forward, unless an operator intervenes',
   'a read begins where it is told': 'by time or by count, and transfers little else',
   'clients keep order': 'each entry once, under one sequence, to the current leader',
 } as const;

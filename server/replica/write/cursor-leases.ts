@@ -117,8 +117,7 @@ export class CursorLeases {
     this.#renew(request);
     this.#noteFailure(request);
     if (move === undefined ? !release : move.expect !== saved) return this.#reply(request);
-    // A move back ends at the start of the log, or the cursor would report entries as missed that were delivered.
-    const offset = Math.max(move?.offset ?? saved, Math.min(saved, store.tip.firstOffset));
+    const offset = move?.offset ?? saved;
     const hold = release ? undefined : store.tip.holds.get(name);
     const saving = orderer.saveCursor(name, offset, hold);
     if (!store.tip.holds.has(name)) this.#endLease(request);
@@ -200,7 +199,7 @@ function checkRequest(request: HoldCursorRequest): void {
 }
 
 function problemOf(request: HoldCursorRequest): string | undefined {
-  const { name, session, leaseMs, epoch, move, release } = request;
+  const { name, session, leaseMs, epoch, move } = request;
   if (!isConsumerCursor(name)) return `cursor ${name} is reserved, so no consumer can hold it`;
   if (!Number.isSafeInteger(session) || session < 1)
     return `session must be a random number from 1 to 2^53 - 1, got ${session}`;
@@ -209,6 +208,6 @@ function problemOf(request: HoldCursorRequest): string | undefined {
   if (move === undefined) return undefined;
   if (epoch === undefined) return 'a move needs the epoch in which the cursor was acquired';
   // Otherwise a delayed copy of an earlier move would find its position again.
-  if (move.offset < move.expect && release !== true) return 'a move back must release the cursor';
+  if (move.offset < move.expect) return 'a holder cannot move its cursor back';
   return undefined;
 }

@@ -285,7 +285,7 @@ const remedies: Readonly<Record<string, Remedy>> = {
 
   async LogLogConsumerBehind(t, metric) {
     const { site } = await startWithStreams(t);
-    const consume = 'loglog tail --log orders --cursor mailer';
+    const consume = 'loglog tail --log orders --cursor mailer > /dev/null';
     await site.run(`loglog logs create orders && ${consume} && loglog append --log orders one`);
     await untilMetric(site, ['n1'], metric, (seconds) => seconds > 1);
     t.match(await site.run('loglog cursors'), /^mailer +orders /m);

@@ -2,7 +2,7 @@
  * Replicas of a consumer under random faults, deployments and operators. The log records every move of the cursor, so
  * the invariants are checked against it:
  *
- * - Only an operator, a restore or the rewind of `tail` moves the cursor back.
+ * - Only an operator or a restore moves the cursor back.
  * - A consumer passes only entries that were processed since the last command of an operator.
  * - A consumer that finds its cursor missing on its first call after a restore creates it again, because the restore may
  *   have lost it. It passes neither the restore nor the furthest position of the lost history.
@@ -21,7 +21,7 @@ import { SimulatedCluster } from '../../../testing/simulated-cluster.js';
 import { ConsumerReplica, cursor } from '../../client/consumer-replica.js';
 import { seeds } from '../../support/seeds.js';
 
-/** A command of an operator or a rewind. Its batch, if it has one, lies after `logEnd`, and has this offset. */
+/** A command of an operator. Its batch, if it has one, lies after `logEnd`, and has this offset. */
 interface Command {
   readonly offset: number | undefined;
   readonly logEnd: number;
@@ -191,24 +191,19 @@ class Run {
     if (removes) await this.#deploy(this.#below(this.#running.length));
   }
 
-  /** Like `tail --cursor` whose reader leaves, after the replicas have stopped. */
+  /** Like `tail --cursor`, after the replicas have stopped. */
   async #tail(): Promise<void> {
     await Promise.all(this.#running.map(({ replica }) => replica.client.close()));
     const replica = new ConsumerReplica(this.#cluster, `tail ${(this.#count += 1)}`);
-    const logEnd = (await this.#admin.client.end()).end;
-    let start = 0;
     const handler = (entry: LogDelivery) => this.#handle(replica, entry);
     const options = { backoffMs: 100, onError() {} };
     const consumer = replica.client[internal].consumer(cursor, options, handler, {
-      onStart: (offset) => (start = offset),
-      rewindTo: () => start,
+      onStart() {},
     });
     const ended = consumer.start().catch(() => {});
     await this.#cluster.sleep(3000);
     await consumer.close();
     await ended;
-    const logEndAfter = (await this.#admin.client.end()).end;
-    this.#commands.push({ offset: start, logEnd, logEndAfter, atMs: -1 });
     this.#running.forEach((_, index) => (this.#running[index] = this.#start()));
   }
 
