@@ -39,7 +39,8 @@ export function checkLossless(value: unknown): void {
 
 /**
  * Throws INVALID_ARGUMENT if `json`, the text of `value`, has null in place of a non-finite number or an invalid date. The
- * message begins with `name`. Most texts contain no null at all, and then the value is not examined.
+ * message begins with `name`. Most texts contain no null at all, and then the value is not examined. Like `checkLossless`,
+ * this is a stored format.
  */
 export function checkFinite(name: string, value: unknown, json: string): void {
   const lost = json.includes('null') ? nonFiniteIn(value, '') : undefined;

@@ -27,9 +27,10 @@ import {
   startsWith,
 } from '../proto/machine-entries.js';
 import { ownedCopy } from '../proto/owned-bytes.js';
+import type { ValueChecks } from './store/store-values.js';
 
 /**
- * `begin`, `piece` and `end` make a snapshot. `skip` has an offset and `upgrade` a version, as decimal text. The next index is
+ * `begin`, `piece` and `end` make a snapshot. `skip` has an offset and `upgrade` a version, as decimal text. The gap is
  * `movedKind`, which has no effect.
  */
 const kinds = [
@@ -41,10 +42,16 @@ const kinds = [
   'upgrade',
   'command',
   'upgrade',
+  undefined,
+  'command',
+  'upgrade',
 ] as const;
 
-/** The kinds from this index on are checked; see `Sent.isChecked`. */
-const firstChecked = 6;
+type Kind = NonNullable<(typeof kinds)[number]>;
+
+/** The kinds from these indexes on have those checks; see `Sent.checks`. */
+const firstLossless = 6;
+const firstFinite = movedKind + 1;
 
 /** `digest` has the offset of its `compare` entry, a space, and the digest. */
 const advisoryKinds = ['compare', 'digest'] as const;
@@ -52,16 +59,16 @@ const advisoryKinds = ['compare', 'digest'] as const;
 export { sessionBytes };
 
 export interface Sent {
-  readonly kind: (typeof kinds | typeof advisoryKinds)[number];
+  readonly kind: Kind | (typeof advisoryKinds)[number];
   /** Shared between decoded entries, and not a view of any: it may be kept, but not modified. */
   readonly session: Buffer;
   readonly number: number;
   readonly data: Buffer;
   /**
-   * Whether `store.set` rejects a value that JSON would store only in part. That stops the machine, so the commands and
-   * upgrades that releases before 0.13.0 have written keep their effect. Built-in machines store only plain values.
+   * Which values `store.set` rejects. That stops the machine, so the commands and upgrades that earlier releases have written keep
+   * their checks, and thereby their effect. Built-in machines store only plain values.
    */
-  readonly isChecked?: boolean;
+  readonly checks?: ValueChecks;
 }
 
 /**
@@ -125,11 +132,11 @@ export class CommandCodec {
       session: this.#sessionAt(entry, at + 1),
       number: entry.readUInt32LE(at + 1 + sessionBytes),
       data: entry.subarray(at + fieldsBytes),
-      isChecked: entry.readUInt8(at) >= firstChecked,
+      checks: checksOf(entry.readUInt8(at)),
     };
   }
 
-  #indexOf(kind: (typeof kinds)[number]): number {
+  #indexOf(kind: Kind): number {
     return this.#isChecked ? kinds.lastIndexOf(kind) : kinds.indexOf(kind);
   }
 
@@ -146,8 +153,13 @@ export class CommandCodec {
     if (!startsWith(entry, this.#start)) {
       return startsWith(entry, this.#advisoryStart) ? advisoryKinds[index] : undefined;
     }
-    if (index < kinds.length || index === movedKind) return kinds[index];
+    if (index < kinds.length) return kinds[index];
     const message = 'a later version of LogLog has written to this machine; upgrade this replica';
     throw new LogLogError('FORMAT_UNKNOWN', message);
   }
+}
+
+function checksOf(index: number): ValueChecks {
+  if (index >= firstFinite) return 'finite';
+  return index >= firstLossless ? 'lossless' : 'none';
 }

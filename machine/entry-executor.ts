@@ -210,7 +210,7 @@ export class EntryExecutor<Result, State> {
   /** Only an error of the application's own function is deterministic; any other comes from the store. */
   #transact<Value>(name: string, sent: Sent, entry: Entry, change: () => Value): Value {
     const { options, store } = this.#parts;
-    if (store instanceof KeyValueStore) store.checksValues = sent.isChecked === true;
+    if (store instanceof KeyValueStore) store.checks = sent.checks ?? 'none';
     let failure: FailedCommand | undefined;
     try {
       return store.transact(() => {

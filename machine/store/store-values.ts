@@ -9,6 +9,9 @@ import { encoded, HeapBytes } from './decoded-values.js';
 /** A JSON value, or bytes. Values are copied, so modifying one does not change the store. */
 export type Value = string | number | boolean | null | Uint8Array | readonly unknown[] | object;
 
+/** `lossless` rejects a value that JSON would store only in part. `finite` also rejects what it would store as null. */
+export type ValueChecks = 'none' | 'lossless' | 'finite';
+
 export interface KeyRange {
   /** The inclusive lower bound of the keys. */
   readonly from?: string | undefined;

@@ -33,3 +33,32 @@ for (const [kind, text] of [
     const machine = await open('a', { apply: storeSet, migrate: storeSet, version: 2 });
     t.strictSame(machine.store.get('user'), { roles: {} });
   });
+
+function storeNaN({ store }: Pick<Command, 'store'>): number {
+  store.set('order', { cents: NaN });
+  return 1;
+}
+
+t.test('a value that JSON turns into null stops the machine', async (t) => {
+  const { run, open } = await counters();
+  const machine = await open('a', { apply: storeNaN });
+  await t.rejects(run(machine.submit('')), { code: 'MACHINE_STOPPED', message: /cents is NaN/ });
+  const migrate = ({ store }: Pick<Command, 'store'>): void => store.set('at', new Date(NaN));
+  await t.rejects(open('b', { name: 'other', version: 2, migrate }), {
+    message: /value is an invalid date/,
+  });
+});
+
+for (const [kind, text, index] of [
+  ['command', '', 6],
+  ['upgrade', '2', 7],
+] as const)
+  t.test(`an entry of the kind ${kind} that 0.13.0 has written keeps its effect`, async (t) => {
+    const { cluster, run, open } = await counters();
+    const sent = { kind, session: Buffer.alloc(sessionBytes), number: 1, data: Buffer.from(text) };
+    const entry = new CommandCodec('counter').encode(sent);
+    entry['LLm1.counter'.length] = index;
+    await run(appendRecord(cluster.client(), entry));
+    const machine = await open('a', { apply: storeNaN, migrate: storeNaN, version: 2 });
+    t.strictSame(machine.store.get('order'), { cents: null });
+  });
