@@ -3,7 +3,7 @@
  * of a project, must stay as it is. Common names prove nothing, and whatever cannot be read counts as foreign.
  */
 import { closeSync, openSync, readdirSync, readSync, statSync } from 'node:fs';
-import { basename, join } from 'node:path';
+import { join } from 'node:path';
 import { unlessFailed } from './held-path.js';
 import { isPlaceholder } from './ignore-file.js';
 
@@ -35,11 +35,6 @@ export function archiveDirectoriesIn(root: string): string[] {
   const named = hasOnly(logs, isLogArchive) ? [logs] : pathsIn(logs).filter(isLogArchive);
   const clusters = namesIn(root).filter((name) => isClusterArchive(root, name));
   return [...clusters.map((name) => join(root, name)), ...named];
-}
-
-/** Whether `path` is where a store keeps its large values. A store's other subdirectories protect their own content. */
-export function isValueDirectory(path: string): boolean {
-  return basename(path) === 'values' && namesIn(path).every((name) => /^\d{10}$/.test(name));
 }
 
 function isDataDirectory(directory: string): boolean {

@@ -1,22 +1,15 @@
 /** Creates the top directory of data, a backup, an archive or certificates, and keeps it from other users and Git. */
 import type { Stats } from 'node:fs';
-import { chmodSync, constants, lstatSync, readdirSync, statSync, watch } from 'node:fs';
-import { chmod, mkdir } from 'node:fs/promises';
-import { dirname, join, resolve, sep } from 'node:path';
+import { constants, existsSync } from 'node:fs';
+import { chmod, mkdir, readFile } from 'node:fs/promises';
+import { dirname, join, relative, resolve, sep } from 'node:path';
 import { isIgnored, isOpenToOthers, otherBits, otherWriteBit } from './creation-mode.js';
 import { dataDirectoryAbove, makeDirectories } from './directories.js';
 import { lstat, readdir, stat } from './file-calls.js';
 import { openHandle, writeAll } from './file-handle.js';
 import { assignOwner, preserveOwner } from './file-owner.js';
-import { unlessFailed } from './held-path.js';
 import { ignoreFileName, isPlaceholder } from './ignore-file.js';
-import {
-  archiveDirectoriesIn,
-  hasOwnData,
-  isBackup,
-  isValueDirectory,
-  storeEntry,
-} from './own-content.js';
+import { archiveDirectoriesIn, hasOwnData, isBackup } from './own-content.js';
 import { systemCodeOf } from './system-codes.js';
 
 const stickyBit = 0o1000;
@@ -54,7 +47,7 @@ export async function makePrivateDirectories(
     return firstParent;
   }
   assignOwner(path);
-  await ignoreContent(path);
+  await addRules(path, ['*']);
   return firstParent ?? path;
 }
 
@@ -64,51 +57,49 @@ export async function createStoreDirectory(path: string): Promise<void> {
   else await makeDirectories(path);
 }
 
-/** Closes LogLog's own subdirectories, which an earlier release left open, if the root of the archive stays open. */
+/** Protects LogLog's own subdirectories, which an earlier release left exposed, if the root of the archive stays as it is. */
 export async function closeArchiveContent(root: string): Promise<void> {
   const isOpen = (stats?: Stats): stats is Stats =>
     stats?.isDirectory() === true && isOpenToOthers(stats);
-  if (!isOpen(await stat(root).catch(() => undefined))) return;
-  for (const path of archiveDirectoriesIn(root)) {
+  const isRootOpen = isOpen(await stat(root).catch(() => undefined));
+  if (!isRootOpen && isIgnored(root)) return;
+  const paths = archiveDirectoriesIn(root);
+  // Another program may begin to use `logs` later.
+  const logs = paths.includes(join(root, 'logs')) ? await readdir(join(root, 'logs')) : [];
+  const names = paths.map((path) => relative(root, path)).filter((name) => name !== 'logs');
+  await keepFromGit(root, [...names, ...logs.map((name) => join('logs', name))]);
+  for (const path of isRootOpen ? paths : []) {
     const stats = await lstat(path).catch(() => undefined);
     if (isOpen(stats)) await close(path, stats);
   }
 }
 
+/** Denies other users access to those of the files that exist. */
+export async function closeFiles(paths: readonly string[]): Promise<void> {
+  for (const path of paths) {
+    const stats = await stat(path).catch(() => undefined);
+    if (stats?.isFile() && isOpenToOthers(stats)) await close(path, stats);
+  }
+}
+
 /**
- * Closes the files of a store whose directory stays open. LevelDB accepts no mode, so each file is closed just after its
- * creation. Returns a function that makes a last pass and stops watching.
+ * Adds rules for LogLog's own paths to the ignore file of a directory with other content. A name that ends with `*` is a prefix.
+ * Never rejects, because the file may belong to another user.
  */
-export function closeStoreFiles(directory: string): () => void {
-  const stats = unlessFailed(() => statSync(directory));
-  if (stats === undefined || !isOpenToOthers(stats) || dataDirectoryAbove(directory) !== undefined)
-    return () => undefined;
-  const closeEntry = (name: string | null): void => {
-    if (name === null || !storeEntry.test(name)) return;
-    const path = join(directory, name);
-    const found = unlessFailed(() => lstatSync(path));
-    if (found === undefined || !isOpenToOthers(found)) return;
-    if (found.isFile() || (found.isDirectory() && isValueDirectory(path)))
-      unlessFailed(() => chmodSync(path, closedMode(found)));
-  };
-  const closeAll = (): void => {
-    const names = unlessFailed(() => readdirSync(directory)) ?? [];
-    // Without a database, an entry such as `index` is another program's.
-    if (names.includes('CURRENT')) for (const name of names) closeEntry(name);
-  };
-  const watcher = unlessFailed(() =>
-    watch(
-      directory,
-      { persistent: false },
-      (event, name) => event === 'rename' && closeEntry(name),
-    ),
-  );
-  watcher?.on('error', () => undefined);
-  closeAll();
-  return () => {
-    watcher?.close();
-    closeAll();
-  };
+export async function keepFromGit(directory: string, names: readonly string[]): Promise<void> {
+  for (let path = resolve(directory); path !== dirname(path); path = dirname(path))
+    // A repository inside an ignored directory does not inherit the rule.
+    if (isIgnored(path)) return;
+    else if (existsSync(join(path, '.git'))) break;
+  const text = await readFile(join(directory, ignoreFileName), 'utf8').catch(() => '');
+  const known = new Set(text.split(/\r?\n/));
+  const rules = names.map(ruleFor).filter((rule) => !known.has(rule));
+  if (rules.length > 0) await addRules(directory, rules).catch(() => undefined);
+}
+
+function ruleFor(name: string): string {
+  const escaped = name.replaceAll(sep, '/').replaceAll(/[\\?[ ]|\*(?!$)/g, '\\$&');
+  return `/${escaped.replaceAll(/[\r\n]/g, '?')}`;
 }
 
 async function protectExisting(path: string, stats: Stats, isOwn: OwnershipTest): Promise<void> {
@@ -119,8 +110,7 @@ async function protectExisting(path: string, stats: Stats, isOwn: OwnershipTest)
   if (names.length > 0 && !isOwn(path, names)) return;
   if (isOpenToOthers(stats)) await excludeOthers(path, stats, names);
   if (wasIgnored) return;
-  const stopPreserving = preserveOwner(path, path);
-  await ignoreContent(path).finally(stopPreserving);
+  await addRules(path, ['*']);
 }
 
 /** If the directory must stay open, its content is closed instead. creation-mode.ts does so for later content. */
@@ -152,13 +142,16 @@ function closedMode({ mode }: Stats): number {
   return mode & 0o7777 & ~otherBits;
 }
 
-/** Keeps the lines of an existing file, which may be in Git. */
-async function ignoreContent(directory: string): Promise<void> {
-  const flags = constants.O_WRONLY | constants.O_CREAT | constants.O_NOFOLLOW;
-  const file = await openHandle(join(directory, ignoreFileName), flags);
+/** Keeps the lines of an existing file, which may be in Git. Several processes may append at once. */
+async function addRules(directory: string, rules: readonly string[]): Promise<void> {
+  const { O_WRONLY, O_CREAT, O_APPEND, O_NOFOLLOW } = constants;
+  const path = join(directory, ignoreFileName);
+  const stopPreserving = preserveOwner(directory, directory);
+  const opening = openHandle(path, O_WRONLY | O_CREAT | O_APPEND | O_NOFOLLOW);
+  const file = await opening.finally(stopPreserving);
   try {
     const { size } = await file.stat();
-    await writeAll(file, [Buffer.from(size === 0 ? '*\n' : '\n*\n')], size);
+    await writeAll(file, [Buffer.from(`${size === 0 ? '' : '\n'}${rules.join('\n')}\n`)], size);
     await file.sync();
   } finally {
     await file.close();

@@ -5,7 +5,7 @@ import { Command } from 'commander';
 import { isOpenToOthers, otherBits } from '../../common/creation-mode.js';
 import { dataDirectoryAbove } from '../../common/directories.js';
 import { isBackup } from '../../common/own-content.js';
-import { createPrivateDirectory } from '../../common/private-directory.js';
+import { createPrivateDirectory, keepFromGit } from '../../common/private-directory.js';
 import { formatSize } from '../../common/wording.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { BackupOutcome, BackupSelection, ClusterSource } from '../../server/index.js';
@@ -119,6 +119,7 @@ async function prepareLocation(
   // A named log can be backed up into a directory with other content, which stays open.
   if (exists && manifest === undefined && isOpenToOthers(statSync(backup)) && !isBackup(backup))
     process.umask(process.umask(otherBits) | otherBits);
+  if (exists && log !== undefined) await keepFromGit(backup, [join('logs', log)]);
   if (data === undefined) return;
   if (manifest !== undefined && (await isWorldReadable(manifest)) && !(await isWorldReadable(data)))
     warn(`${backup} is readable by all users, unlike the data directory; restrict it with chmod`);

@@ -9,7 +9,6 @@ import { canonicalPath } from '../../common/directories.js';
 import { guardedPath } from '../../common/directory-guard.js';
 import { watchNewFiles } from '../../common/file-owner.js';
 import { HeldPath } from '../../common/held-path.js';
-import { closeStoreFiles } from '../../common/private-directory.js';
 import { systemCodeOf } from '../../common/system-codes.js';
 import { LogLogError } from '../../proto/errors.js';
 import { createDirectory } from './level-space.js';
@@ -25,7 +24,6 @@ export class StoreDirectory {
   readonly #held: HeldPath;
   readonly #lock: Server | undefined;
   readonly #stopWatching: () => void;
-  readonly #stopClosingFiles: () => void;
 
   /** Creates the directory if necessary. Throws DIRECTORY_IN_USE, and DISK_FAILED in a data directory that is lost. */
   static async open(name: string): Promise<StoreDirectory> {
@@ -47,7 +45,6 @@ export class StoreDirectory {
     this.#held = held;
     this.#lock = lock;
     this.#stopWatching = watchNewFiles(this.location, 'LOCK');
-    this.#stopClosingFiles = closeStoreFiles(this.location);
   }
 
   get isInPlace(): boolean {
@@ -79,7 +76,6 @@ export class StoreDirectory {
   /** The database must be closed. */
   async close(): Promise<void> {
     this.#stopWatching();
-    this.#stopClosingFiles();
     if (this.#lock?.listening === true) await once(this.#lock.close(), 'close');
     this.#held.close();
   }

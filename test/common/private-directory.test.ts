@@ -1,6 +1,6 @@
 /** Existing directories that LogLog is given. test/cli/private-directories.slow.ts covers the commands. */
 import { execFileSync } from 'node:child_process';
-import { chmod, mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
+import { chmod, mkdir, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { Readable } from 'node:stream';
 import { pathToFileURL } from 'node:url';
@@ -10,8 +10,10 @@ import { withStoredStates } from '../../cli/commands/salvage/stored-state.js';
 import { isIgnored } from '../../common/creation-mode.js';
 import { createPrivateDirectory } from '../../common/private-directory.js';
 import { Machine, open } from '../../index.js';
+import { LevelDisk } from '../../machine/level/level-disk.js';
 import { findLibrary } from '../../machine/sqlite/sqlite-database.js';
 import { SqliteStore } from '../../machine/sqlite/sqlite-store.js';
+import { KeyValueStore } from '../../machine/store/key-value-store.js';
 import { FileStore } from '../../server/archive/stores/file-store.js';
 import { systemDisk } from '../../server/disk/system-disk.js';
 import { encodeManifest } from '../../server/log/backup-manifest.js';
@@ -48,6 +50,23 @@ async function openIn(path: string): Promise<string[]> {
     if ((mode & 0o007) !== 0) names.push(name);
   }
   return names;
+}
+
+async function withData(path: string): Promise<string[]> {
+  return (await openIn(path)).filter((name) => !/\.(gitignore|lock)$/.test(name));
+}
+
+/** What `git add -A` would add in this directory, apart from its ignore file. */
+function addedByGit(path: string): string[] {
+  const git = (...args: string[]): string =>
+    execFileSync('git', ['--git-dir', `${path}.git`, '--work-tree', path, ...args], {
+      cwd: path,
+      encoding: 'utf8',
+      stdio: 'pipe',
+    });
+  git('init');
+  const names = git('ls-files', '--others', '--exclude-standard', '-z').split('\0');
+  return names.filter((name) => name !== '' && name !== '.gitignore');
 }
 
 function loglog(...args: string[]): void {
@@ -186,17 +205,23 @@ t.test(
     for (const state of ['new', 'left open']) {
       await runApplication(data, archive, store);
       for (const path of [archive, store]) {
-        t.same([await modeOf(path), await openIn(path)], ['755', ['.bashrc']], state);
-        for (const name of await readdir(path))
-          await chmod(join(path, name), (await stat(join(path, name))).mode | 0o004);
+        t.same([await modeOf(path), await withData(path)], ['755', ['.bashrc']], state);
+        t.same(addedByGit(path), ['.bashrc'], state);
       }
+      // As 0.13.0 has left them.
+      const inner = join(store, 'loglog-store');
+      for (const path of [archive, inner]) await rm(join(path, '.gitignore'));
+      for (const name of await readdir(inner)) await rename(join(inner, name), join(store, name));
+      await rm(inner, { recursive: true });
+      execFileSync('chmod', ['-R', 'o+rX', archive, store]);
     }
     // A source that all users can read does not restrict the umask of the command.
     await chmod(dirname(data), 0o755);
     execFileSync('chmod', ['-R', 'o+rX', data]);
     const backup = await made();
     loglog('backup', backup, '--log', '_machines', '--data', data);
-    t.same([await modeOf(backup), await openIn(backup)], ['755', ['.bashrc']], 'backup');
+    t.same([await modeOf(backup), await withData(backup)], ['755', ['.bashrc']], 'backup');
+    t.same(addedByGit(backup), ['.bashrc'], 'backup');
   },
 );
 
@@ -208,11 +233,12 @@ t.test('an archive closes neither `logs` nor files of another program', options,
   await store.copy(`${clusterId}/0/backup`, 'copied');
   await store.put('written', [manifest]);
   t.same(await store.get('copied'), manifest);
-  t.same([await openIn(path), await openIn(join(path, 'logs'))], [['logs'], ['nginx']]);
+  t.same([await withData(path), await openIn(join(path, 'logs'))], [['logs'], ['nginx']]);
+  t.same(addedByGit(path), ['copied', 'logs/nginx/access.log', 'written']);
 });
 
 t.test(
-  'a running store closes its files in a directory that must stay open',
+  'a store has a private subdirectory in a directory that must stay open',
   options,
   async (t) => {
     const path = await directoryWith(t, 0o1777);
@@ -224,8 +250,36 @@ t.test(
       apply: add,
     });
     await machine.submit('1');
-    t.ok((await readdir(path)).includes('CURRENT'));
+    t.same(await readdir(path), ['.gitignore', 'loglog-store']);
     t.same([await modeOf(path), await openIn(path)], ['1777', ['.gitignore']]);
+  },
+);
+
+t.test(
+  'an exposed store moves whole, even after a crash, but not while in use',
+  options,
+  async (t) => {
+    const path = await directoryWith(t, 0o755);
+    const inner = join(path, 'loglog-store');
+    const valueIn = async (): Promise<unknown> => {
+      const store = await KeyValueStore.open(await LevelDisk.open(path, 'owner'));
+      const value = store.get('key');
+      await store.close();
+      return value;
+    };
+    const store = await KeyValueStore.open(await LevelDisk.open(path, 'owner'));
+    store.transact(() => store.set('key', 'value'));
+    await store.advance(1);
+    await rm(join(path, '.gitignore'));
+    await writeFile(join(path, 'notes.txt'), '');
+    await t.rejects(valueIn(), { code: 'DIRECTORY_IN_USE' });
+    await store.close();
+    await t.rejects(LevelDisk.open(path, 'another'), { code: 'WRONG_CLUSTER' });
+    t.notOk((await readdir(path)).includes('loglog-store'));
+    for (const leftBehind of [[], ['CURRENT'], ['CURRENT', 'opened', 'LOCK']]) {
+      for (const name of leftBehind) await rename(join(inner, name), join(path, name));
+      t.same([await valueIn(), await readdir(path)], ['value', ['loglog-store', 'notes.txt']]);
+    }
   },
 );
 
@@ -237,14 +291,15 @@ const withSqlite = { skip: options.skip || (!hasSqlite && 'needs SQLite') };
 
 t.test('a SQLite database and its snapshots are closed', withSqlite, async (t) => {
   const path = await directoryWith(t, 0o755);
-  const withData = async (): Promise<string[]> =>
-    (await openIn(path)).filter((name) => name !== 'state.db.lock');
-  const store = await SqliteStore.open(join(path, 'state.db'), 'owner');
+  const file = join(path, 'state [1].db');
+  await (await SqliteStore.open(file, 'owner')).close();
+  await chmod(file, 0o644);
+  const store = await SqliteStore.open(file, 'owner');
   t.teardown(() => store.close());
   const snapshot = store.copy();
-  t.same(await withData(), []);
+  t.same([await withData(path), addedByGit(path)], [[], []]);
   await store.restore(Readable.from([...snapshot]), 0);
-  t.same(await withData(), []);
+  t.same([await withData(path), addedByGit(path)], [[], []]);
 });
 
 t.test('a directory of certificates is closed unless it has other files', options, async (t) => {
@@ -255,6 +310,7 @@ t.test('a directory of certificates is closed unless it has other files', option
   await writeFile(join(path, 'site.pem'), '');
   loglog('certs', 'client', 'billing', '--directory', path);
   t.same([await modeOf(path), isIgnored(path)], ['755', false]);
+  t.notOk(addedByGit(path).includes('billing-key.pem'));
   await rm(join(path, 'site.pem'));
   loglog('certs', 'node', 'n1', 'localhost', '--directory', path);
   t.same([await modeOf(path), isIgnored(path)], ['750', true]);

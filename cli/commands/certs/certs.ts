@@ -3,9 +3,9 @@ import { Command, Option } from 'commander';
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { existsSync, lstatSync, readFileSync, statSync } from 'node:fs';
 import { readFile, rename, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { unlessFailed } from '../../../common/held-path.js';
-import { createPrivateDirectory } from '../../../common/private-directory.js';
+import { createPrivateDirectory, keepFromGit } from '../../../common/private-directory.js';
 import { splitList } from '../../../common/parse/address.js';
 import { textOf } from '../../../common/text.js';
 import { LogLogError } from '../../../proto/errors.js';
@@ -164,6 +164,7 @@ function problemOfAuthority(pem: CertifiedKey, clusterName: string): string | un
 /** An old certificate is replaced, which renews it. */
 async function save({ directory }: CertsOptions, name: string, pem: CertifiedKey): Promise<void> {
   const { certificate, key } = pathsOf(directory, name);
+  await keepFromGit(directory, [`${basename(key)}*`]);
   try {
     await replaceFile(key, pem.key, 0o600);
     await replaceFile(certificate, pem.certificate, 0o644);

@@ -1,5 +1,5 @@
 /** Reads the stores of state machines that are not running, for `loglog recover` and `loglog salvage`. */
-import { existsSync, readdirSync, statSync } from 'node:fs';
+import { readdirSync, statSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { isPlaceholder } from '../../../common/ignore-file.js';
@@ -9,6 +9,7 @@ import { explainedByDamage, openDatabase } from '../../../machine/level/level-da
 import { LevelDisk } from '../../../machine/level/level-disk.js';
 import type { Head as LevelHead } from '../../../machine/level/level-records.js';
 import { StoreDirectory } from '../../../machine/level/store-directory.js';
+import { findStore, hasDatabase } from '../../../machine/level/store-place.js';
 import type { Head as SqliteHead } from '../../../machine/sqlite/sqlite-database.js';
 import { findLibrary, headQuery, openReadOnly } from '../../../machine/sqlite/sqlite-database.js';
 import { SqliteStore } from '../../../machine/sqlite/sqlite-store.js';
@@ -107,9 +108,10 @@ function positionAt(
 }
 
 /** Throws StoreDamaged. */
-async function levelHead(directory: string): Promise<LevelHead | undefined> {
+async function levelHead(given: string): Promise<LevelHead | undefined> {
+  const directory = await findStore(given);
   // LevelDB would create a database in any other directory.
-  if (!existsSync(join(directory, 'CURRENT'))) return undefined;
+  if (!hasDatabase(directory)) return undefined;
   const held = await StoreDirectory.open(directory);
   let database: Database | undefined;
   try {

@@ -13,7 +13,7 @@ import {
 } from '../../../common/creation-mode.js';
 import { openHandle, writeSyncedFile } from '../../../common/file-handle.js';
 import { unfinishedPrefix } from '../../../common/own-content.js';
-import { closeArchiveContent } from '../../../common/private-directory.js';
+import { closeArchiveContent, keepFromGit } from '../../../common/private-directory.js';
 import { systemClock } from '../../../common/system.js';
 import { DiskError } from '../../disk/disk.js';
 import { systemDisk as disk } from '../../disk/system-disk.js';
@@ -40,6 +40,7 @@ export class FileStore implements ObjectStore {
     create: (prefix, signal) =>
       this.#call('put', prefix, signal, async () => {
         await this.#createRoot();
+        await this.#hideFromGit(prefix);
         await disk.makeDirectory(join(this.#root, prefix), 'group');
       }),
     check: (prefix, signal) =>
@@ -48,6 +49,8 @@ export class FileStore implements ObjectStore {
   readonly #root: string;
   /** Whether the root has been protected. An earlier release may have left it open to other users. */
   #isRootPrivate = false;
+  /** The arguments of `#hideFromGit` that are done: one for each cluster ID. */
+  readonly #hidden = new Set<string>();
   /**
    * One read and one write run at a time. A call to a hung mount occupies one of the four threads
    * that also write the log, even after its timeout.
@@ -128,6 +131,7 @@ export class FileStore implements ObjectStore {
     const lineage = ObjectNames.of(name);
     if (lineage !== undefined) await this.#checkDirectory('put', lineage.prefix);
     if (lineage === undefined || !this.#isRootPrivate) await this.#createRoot();
+    await this.#hideFromGit(name);
     await removeAbandoned(this.#root);
     try {
       await attempt(`write ${unfinished}`, write(unfinished));
@@ -149,6 +153,18 @@ export class FileStore implements ObjectStore {
       if (!this.#isRootPrivate) await closeArchiveContent(this.#root);
     }
     this.#isRootPrivate = true;
+  }
+
+  /** The root may be a directory of a project, which has no rule for all of its content. */
+  async #hideFromGit(name: string): Promise<void> {
+    const [top = name] = name.split('/');
+    // Only the directories of clusters persist.
+    const names = ObjectNames.of(`${top}/0/`) === undefined ? [] : [top];
+    if (this.#hidden.has(names.join())) return;
+    // The root of a named log has no other content.
+    const isNamed = await isInArchive(this.#root);
+    await keepFromGit(this.#root, isNamed ? ['*'] : [`${unfinishedPrefix}*`, ...names]);
+    this.#hidden.add(names.join());
   }
 
   async #checkDirectory(operation: StoreOperation, prefix: string): Promise<void> {
