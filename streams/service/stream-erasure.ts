@@ -111,8 +111,7 @@ class StreamPurge {
       note(holds, scanHold(store, group));
       for await (const keys of this.#keysUnder(itemPrefix(group))) {
         for (const item of keys.flatMap((key) => store.get<WorkItem>(key) ?? [])) {
-          note(holds, itemHold(store, group, item));
-          note(liveCopies, itemCopy(store, group, item));
+          note(holds, itemHold(store, group, item) ?? droppedDataHold(store, group, item));
         }
       }
     }
@@ -168,14 +167,14 @@ function forkCopy(store: KeyValues, path: string): string | undefined {
     const source = streamAt(store, link.path);
     end = Math.min(end, link.cut);
     if (source?.isGone === false && fork.start < Math.min(end, source.start))
-      return `the fork ${path} still reads data that stream ${link.path} has dropped; to erase that too, trim the fork or run ${quotedCommand('streams delete', [path])}`;
+      return `not erased: the fork ${path} is a live stream, and still reads data that stream ${link.path} has dropped; to erase that too, trim the fork or run ${quotedCommand('streams delete', [path])}`;
     link = source?.source;
   }
   return undefined;
 }
 
-/** A dead letter has the data itself, and the error of any failure can quote it. */
-function itemCopy(store: KeyValues, { name }: Group, item: WorkItem): string | undefined {
+/** A dead letter has the data itself, and the error of any failure can quote it. Unlike a fork, it is a copy that no caller has asked for. */
+function droppedDataHold(store: KeyValues, { name }: Group, item: WorkItem): string | undefined {
   const { path, id, letter, failure, queue, position } = item;
   const stream = streamAt(store, path);
   if (stream?.id !== id || stream.isGone || position >= stream.start) return undefined;
@@ -185,7 +184,7 @@ function itemCopy(store: KeyValues, { name }: Group, item: WorkItem): string | u
     queue === 'parked'
       ? `run ${quotedCommand('groups discard', [name, path])}`
       : workerRemedy(name);
-  return `group ${name} has ${copy} data that stream ${path} has dropped; to erase that too, ${remedy}`;
+  return `group ${name} has ${copy} data that stream ${path} has dropped; ${remedy}`;
 }
 
 function itemHold(store: KeyValues, { name }: Group, item: WorkItem): string | undefined {

@@ -117,7 +117,7 @@ t.test('what a trim or a limit has dropped is erased, and a fork is named', asyn
     t.equal(liveCopies.length, 1);
     t.match(
       liveCopies[0],
-      'the fork plain/fork still reads data that stream plain/source has dropped',
+      'not erased: the fork plain/fork is a live stream, and still reads data that stream plain/source has dropped',
     );
   };
   await site.cluster.clock.run(scenario());
@@ -155,7 +155,7 @@ for (const isTiered of sized([true], [false, true])) {
   );
 }
 
-t.test('a parked failure that quotes dropped data is named', async (t) => {
+t.test('a parked failure that quotes dropped data fails the erasure', async (t) => {
   const site = await Site.start();
   const scenario = async (): Promise<void> => {
     const streams = await site.openStreams();
@@ -168,10 +168,31 @@ t.test('a parked failure that quotes dropped data is named', async (t) => {
     await worker.close();
     t.same((await site.erase()).liveCopies, [], 'the stream still has the data');
     await streams.trim('p/1', 'end');
-    const { liveCopies } = await site.erase();
-    t.match(liveCopies.join(), /^group g has a failure .* run 'loglog groups discard g p\/1'$/);
+    await t.rejects(site.erase(), {
+      code: 'CONDITION_FAILED',
+      message:
+        /^deleted data remains: group g has a failure .* run 'loglog groups discard g p\/1'; then/,
+    });
     await streams.groups.discard('g', { path: 'p/1' });
     t.same([(await site.erase()).liveCopies, site.secretsOnDisks], [[], []]);
+  };
+  await site.cluster.clock.run(scenario());
+});
+
+t.test('a dead letter with dropped data fails the erasure', async (t) => {
+  const site = await Site.start();
+  const scenario = async (): Promise<void> => {
+    const streams = await site.openStreams();
+    await streams.create('p/1', { content: [secrets[0]] });
+    const options = { prefix: 'p/', attempts: 1, onFailure: 'skip', onError() {} } as const;
+    const worker = await streams.consume('g', options, () => Promise.reject(new Error('invalid')));
+    await site.cluster.sleep(2000);
+    await worker.close();
+    await streams.trim('p/1', 'end');
+    await t.rejects(site.erase(), { message: /^deleted data remains: group g has dead letters/ });
+    await streams.groups.discard('g', { path: 'p/1' });
+    await site.erase();
+    t.same(site.secretsOnDisks, []);
   };
   await site.cluster.clock.run(scenario());
 });
