@@ -37,6 +37,8 @@ const startPauseMs = 1;
 
 export class BackendWorker extends BackendGetters {
   readonly minimumBlockTimeout = 0.001;
+  /** In seconds, like the minimum. It is BullMQ's default. */
+  readonly maximumBlockTimeout = 10;
   /** The last claim found a job, or a wait has reported one. Otherwise a claim reads first, and usually writes nothing. */
   #expectsJob = false;
   /** The time of the next delayed job, as the worker knows it. */
