@@ -35,6 +35,7 @@ import { carelessMutations, copyMutations, directoryMutations } from './careless
 import { takeoverMutations } from './takeover-mutants.js';
 import { tieringMutations } from './tiering-mutants.js';
 import { archiveMutations } from './archive-mutants.js';
+import { erasureMutations } from './erasure-mutants.js';
 import { trimmingMutations } from './trimming-mutants.js';
 import { namedLogMutations } from './named-logs-mutants.js';
 import { uploadMutations } from './uploads-mutants.js';
@@ -202,6 +203,16 @@ export const areas: readonly Area[] = [
       'simulation/raft/random.slow.js',
       'server/log',
       'simulation/log',
+    ],
+  },
+  {
+    name: 'erasure',
+    mutations: erasureMutations,
+    isCore: false,
+    tests: [
+      'simulation/space/erasure-moves.slow.js',
+      'simulation/space/erasure-streams.slow.js',
+      'simulation/space/erasure.slow.js',
     ],
   },
   {

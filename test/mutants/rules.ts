@@ -161,6 +161,7 @@ export const rules = {
     'after a failure, a restore or a trim, and an idle one writes nothing',
   'only the holder moves a cursor': 'and only forward, unless an operator intervenes',
   'a read begins where it is told': 'by time or by count, and transfers little else',
+  'an erasure keeps live data': 'and gives up entries or restore points only on an order',
   'clients keep order': 'each entry once, under one sequence, to the current leader',
 } as const;
 
