@@ -61,8 +61,8 @@ export interface UntrimmedPart {
   readonly isMixed: boolean;
   /** Whether tiered streams may refer to the part. */
   readonly isTiered: boolean;
-  /** The epochs of the named producers whose last entry is in the part. */
-  readonly producerEpochs: readonly number[];
+  /** Where the last entries of named producers end in the part. */
+  readonly producerEnds: readonly number[];
 }
 
 /** One replica of a log that has records of machines, or once had. */
@@ -115,7 +115,7 @@ export type MachineRequest = MachineStep & { readonly log: string };
 export interface Dependents {
   /** What keeps a deleted stream in the state. */
   readonly holds?: readonly string[];
-  /** The forks, dead letters and failures that can still be read, and have data that a stream has dropped. */
+  /** The forks that still read data which their source has dropped. */
   readonly liveCopies?: readonly string[];
 }
 

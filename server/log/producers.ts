@@ -112,10 +112,10 @@ export class Producers {
     return this.#unnamed.get(id) ?? this.#named.get(id);
   }
 
-  /** The epochs of the named producers whose newest batch begins in this range. */
+  /** The ends of the named producers' newest batches that begin in this range. */
   namedEndingIn(from: number, to: number): number[] {
-    return [...this.#named.values()].flatMap(({ epoch, last }) =>
-      last !== null && last.offset >= from && last.offset < to ? epoch : [],
+    return [...this.#named.values()].flatMap(({ last }) =>
+      last !== null && last.offset >= from && last.offset < to ? last.end : [],
     );
   }
 

@@ -58,6 +58,12 @@ export function contentOf(state: RoleState, name: string | undefined): LogConten
   return isMachineLog(name) ? 'machines' : 'unused';
 }
 
+/** Where the application's entries end, given the end of the last batch of data, which may hold records of machines. */
+export function entriesEndOf(role: Role | null, dataEnd: number): number {
+  if (role?.holds !== 'entries' || dataEnd > role.recordsEnd) return dataEnd;
+  return Math.min(dataEnd, role.entriesEnd ?? dataEnd);
+}
+
 /** Whether the machines have stopped writing to this log, and their new log is not known to be complete. */
 export function isSeparating({ role }: Pick<RoleState, 'role'>): boolean {
   return role?.holds === 'entries' && role.obsolete === undefined;

@@ -131,7 +131,7 @@ function untrimmedPartOf({ control }: Replica, offset: number): UntrimmedPart | 
     archive,
     isMixed,
     isTiered,
-    producerEpochs: store.committed.producers.namedEndingIn(history.firstOffset, offset),
+    producerEnds: store.committed.producers.namedEndingIn(history.firstOffset, offset),
   };
 }
 

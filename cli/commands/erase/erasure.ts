@@ -151,11 +151,11 @@ export class Erasure {
         const hasEntries = hasMoved && (await move.hasEntries());
         const found = { ...part, log, isMixed: part.isMixed || hasEntries };
         if (!isOrdered(found, this.#orders)) {
-          const plan = found.isMixed ? await move.plan(part.producerEpochs) : undefined;
-          unordered.push({ ...found, plan });
+          const to = found.isMixed ? await move.destination() : undefined;
+          unordered.push({ ...found, to });
         } else if (replicas.every(({ holds }) => holds.length === 0)) {
           if (hasMoved) await move.advanceCursors();
-          if (hasEntries) this.#movedTo.push(await move.copy());
+          if (hasEntries) this.#movedTo.push(await move.copy(part.producerEnds));
           if (part.isTiered) await this.#repack(targets, log, before);
           await client
             .trim(before, { signal, timeoutMs: trimTimeoutMs })

@@ -3,26 +3,29 @@
  * they can be removed only by a trim, together with the entries.
  *
  * Each append of the copy follows a fencing token, which readers do not see. The token has a digest of the append, and the offset
- * in the source at which its entries end. An interrupted copy resumes there, even if the source has been trimmed since.
+ * in the source at which its entries end. An interrupted copy resumes there, even if the source has been trimmed since. Further
+ * tokens at the end locate the last entries of named producers; see client/write/moved-entries.ts.
  */
 import { hash } from 'node:crypto';
 import type { Client } from '../../../client/client.js';
 import { cursorCommand } from '../../../client/consume/cursor-commands.js';
 import { internal } from '../../../client/internal.js';
-import type { Batch } from '../../../proto/batch.js';
-import { BatchReader } from '../../../proto/batch-reader.js';
-import { encodeEntries, entriesOf } from '../../../proto/entries.js';
+import {
+  batchesIn,
+  destinationName,
+  lastEntryToken,
+  textOf,
+} from '../../../client/write/moved-entries.js';
+import { encodeEntries } from '../../../proto/entries.js';
 import { asLogLogError, LogLogError } from '../../../proto/errors.js';
-import { entryLengthBytes } from '../../../proto/limits.js';
-import { suffixedLogName } from '../../../proto/machine-log.js';
+import { entryLengthBytes, headerBytes } from '../../../proto/limits.js';
 import { isConsumerCursor } from '../../../proto/protective-cursors.js';
-import type { MovePlan } from './orders.js';
 
 /** A longer entry is appended alone. */
 const appendBytesMax = 2 ** 20;
 
-/** Further producers are only counted. */
-const producersNamedMax = 10;
+/** Receives the end of a copied batch in the source, and its offset in the new log. */
+type OnCopy = (sourceEnd: number, offset: number) => void;
 
 /** The move of a log's entries before an offset. */
 export class EntryMove {
@@ -74,31 +77,11 @@ export class EntryMove {
     );
   }
 
-  async plan(producerEpochs: readonly number[]): Promise<MovePlan> {
-    return { to: await this.#destination(), producers: await this.#producersAt(producerEpochs) };
-  }
-
-  /** Describes the producers whose sessions have begun at these offsets. The log has a name only in that batch. */
-  async #producersAt(epochs: readonly number[]): Promise<string[]> {
-    const names: string[] = [];
-    for (const offset of epochs) {
-      if (names.length === producersNamedMax) break;
-      const page = await this.#source
-        .readPage({ offset, limit: 1, signal: this.#signal })
-        .catch(onCode('OFFSET_TRIMMED', undefined));
-      if (page !== undefined)
-        names.push(JSON.stringify(textOf(new BatchReader(page.batches).batch())));
-    }
-    const others = epochs.length - names.length;
-    return others > 0 ? [...names, `${others} not listed here`] : names;
-  }
-
   /** Skips the names of logs that are in use for something else, so that no log has to be deleted. */
-  async #destination(): Promise<string> {
+  async destination(): Promise<string> {
     const { logs } = await this.#source.logs.list({ signal: this.#signal });
     for (let number = 1; ; number += 1) {
-      const suffix = number === 1 ? 'before-upgrade' : `before-upgrade-${number}`;
-      const name = this.#log === undefined ? suffix : suffixedLogName(this.#log, `.${suffix}`);
+      const name = destinationName(this.#log, number);
       if (!logs.some((log) => log.name === name)) return name;
       const copiedTo = await this.#copiedTo(name).catch(onCode('OFFSET_TRIMMED', undefined));
       if (copiedTo !== undefined) return name;
@@ -106,14 +89,16 @@ export class EntryMove {
   }
 
   /** The offset of the source up to which the log has its entries. Undefined if the log begins with other entries than those of this move. */
-  async #copiedTo(name: string): Promise<number | undefined> {
+  async #copiedTo(name: string, onCopy?: OnCopy): Promise<number | undefined> {
     let [copiedTo, token] = [0, ''];
-    for await (const batch of batchesIn(this.#source.log(name), this.#signal)) {
+    for await (const batch of batchesIn(this.#source.log(name), 0, this.#signal)) {
       if (batch.header.kind === 'fence') token = textOf(batch);
       if (batch.header.kind !== 'data') continue;
       const end = Number.parseInt(token, 10);
-      if (token === this.#tokenOf(batch.body, end)) copiedTo = end;
-      else if (copiedTo === 0) return undefined;
+      if (token === this.#tokenOf(batch.body, end)) {
+        copiedTo = end;
+        onCopy?.(end, batch.header.offset);
+      } else if (copiedTo === 0) return undefined;
     }
     return copiedTo;
   }
@@ -122,15 +107,19 @@ export class EntryMove {
     return `${sourceEnd}/${this.#before} ${hash('sha256', body, 'base64').slice(0, 22)}`;
   }
 
-  /** Returns the name of the log that has the entries. */
-  async copy(): Promise<string> {
+  /** Returns the name of the log that has the entries. A batch of the copy ends at each of `producerEnds`. */
+  async copy(producerEnds: readonly number[]): Promise<string> {
     const signal = this.#signal;
-    const name = await this.#destination();
+    const name = await this.destination();
     await this.#source.logs.create(name, { signal });
     const target = this.#source.log(name);
     // The end is read before the progress, so that the appends of a concurrent move fail this one's condition.
     let { end } = await target.end({ signal });
-    let copiedTo = await this.#copiedTo(name);
+    const [ends, lastTokens] = [new Set(producerEnds), new Array<string>()];
+    const onCopy: OnCopy = (sourceEnd, offset) => {
+      if (ends.has(sourceEnd)) lastTokens.push(lastEntryToken(sourceEnd, offset));
+    };
+    let copiedTo = await this.#copiedTo(name, onCopy);
     if (copiedTo === undefined)
       throw new LogLogError('CONDITION_FAILED', `another program has appended to log ${name}`);
     let [batch, bytes]: [Buffer[], number] = [[], 0];
@@ -139,6 +128,7 @@ export class EntryMove {
       const token = this.#tokenOf(encodeEntries(batch), sourceEnd);
       await target.fence(token, { expect: end, signal });
       ({ end } = await target.append(batch, { expect: end, token, signal }));
+      onCopy(sourceEnd, end - bytes - headerBytes);
       [batch, bytes] = [[], 0];
     };
     for await (const entry of this.#source.read({ to: this.#before, verify: true, signal })) {
@@ -147,25 +137,12 @@ export class EntryMove {
       batch.push(Buffer.from(entry.data));
       bytes += entryLengthBytes + entry.data.length;
       copiedTo = entry.end;
+      if (ends.has(copiedTo)) await flush(copiedTo);
     }
     await flush(copiedTo);
+    for (const token of lastTokens) await target.fence(token, { expect: end, signal });
     return name;
   }
-}
-
-async function* batchesIn(log: Client, signal: AbortSignal): AsyncGenerator<Batch, void> {
-  const { end } = await log.end({ signal });
-  for (let offset = 0; offset < end;) {
-    const page = await log.readPage({ offset, limit: appendBytesMax, waitMs: 1000, signal });
-    for (const reader = new BatchReader(page.batches); !reader.isAtEnd; reader.advance())
-      yield reader.batch();
-    offset = page.next;
-  }
-}
-
-/** The token of a `fence` batch, or the producer's name in an `open` batch. */
-function textOf(batch: Batch): string {
-  return entriesOf(batch).next().value?.data.toString() ?? '';
 }
 
 /** A rejection handler that turns errors with this code into `value`. */

@@ -8,17 +8,11 @@ export interface Orders {
   readonly moveEntries?: boolean;
 }
 
-/** Where `moveEntries` puts the entries of a log, and which producers lose their last entry to it. */
-export interface MovePlan {
-  readonly to: string;
-  readonly producers: readonly string[];
-}
-
 export interface Unordered extends UntrimmedPart {
   /** Undefined for the default log. */
   readonly log: string | undefined;
-  /** Set if the part has entries. */
-  readonly plan: MovePlan | undefined;
+  /** The log to which `moveEntries` moves the entries. Set if the part has entries. */
+  readonly to: string | undefined;
 }
 
 export function isOrdered({ archive, isMixed }: UntrimmedPart, orders: Orders): boolean {
@@ -53,15 +47,14 @@ export function ordersNeeded(
   );
 }
 
-function reasonsOf({ log, before, archive, plan, isTiered }: Unordered, given: Orders): string[] {
+function reasonsOf({ log, before, archive, to, isTiered }: Unordered, given: Orders): string[] {
   const subject = log === undefined ? 'the default log' : `log ${log}`;
   const reasons: string[] = [];
-  if (plan !== undefined && !given.moveEntries)
+  if (to !== undefined && !given.moveEntries)
     reasons.push(
       `${subject} has records from before the upgrade from 0.12.0 or earlier between your entries, so what was written before that upgrade may remain there, ` +
-        `but nothing written since; --move-entries moves the entries before offset ${before} to the log ${plan.to}, where they get new offsets and times, and deletes those records; ` +
-        `it advances the cursors that have read those entries, but cannot move positions that you keep outside LogLog: reads from those below ${before} will fail with OFFSET_TRIMMED, ` +
-        `so first let such readers catch up, and set their positions to at least ${before}${producerWarning(plan)}`,
+        `but nothing written since; --move-entries moves the entries before offset ${before} to the log ${to}, where they get new offsets and times, and deletes those records; ` +
+        `a reader or cursor that has not read all of those entries cannot resume afterwards, so first let your readers catch up, including those that keep their position outside LogLog`,
     );
   if (archive !== undefined && !given.trimArchive)
     reasons.push(
@@ -69,14 +62,6 @@ function reasonsOf({ log, before, archive, plan, isTiered }: Unordered, given: O
         `--trim-archive ${isTiered ? 'copies all tiered data once, and ' : ''}removes that history from new backups at once, and from the archive after 24 hours, when you can no longer restore an earlier point`,
     );
   return reasons;
-}
-
-function producerWarning({ to, producers }: MovePlan): string {
-  if (producers.length === 0) return '';
-  return (
-    `; after the move, writer.last() fails with OFFSET_TRIMMED for these named producers until they append again: ${producers.join(', ')}; ` +
-    `first let each append an entry, or make it catch that error and resume from its last entry in ${to}`
-  );
 }
 
 export function numbered(reasons: readonly string[]): string {

@@ -22,6 +22,7 @@ import { isLoss } from '../../log/corruption.js';
 import type { LogPage } from '../../log/recent.js';
 import { batchesOf } from '../../log/recent.js';
 import { isTooLate } from '../../log/trim.js';
+import { entriesEndOf } from '../../log/role.js';
 import type { Store } from '../store.js';
 
 /** Readers retry silently, so the node warns when reads of the archive have failed for this long. */
@@ -121,6 +122,12 @@ export class History {
 
   /** The end of the last entry before `offset`, which is `firstOffset`; 0 if there was none. */
   async dataEndAt(offset: number): Promise<number> {
+    const dataEnd = await this.#baseDataEnd(offset);
+    // A base from before the machines have left the log counts their records as entries.
+    return entriesEndOf(this.#parts.store.committed.role, dataEnd);
+  }
+
+  async #baseDataEnd(offset: number): Promise<number> {
     if (offset === 0) return 0;
     if (this.#trimmed?.offset === offset) return this.#trimmed.dataEnd;
     const what = `the base at offset ${offset}`;

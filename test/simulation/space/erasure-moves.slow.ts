@@ -66,6 +66,17 @@ t.test('only a cursor with an unread entry stops a move, before it copies', asyn
   });
 });
 
+t.test('a saved offset stays valid if its reader has missed nothing', async (t) => {
+  const fill = (log: MixedLog): void => ['a', 'b'].forEach((text) => log.entry(text));
+  await afterUpgrade(t, fill, async (client, erase) => {
+    const [behind, caughtUp] = (await collect(client.read())).map(({ end }) => end);
+    await client.append('c');
+    await erase(moving);
+    t.same(textsOf(await collect(client.read({ from: caughtUp }))), ['c']);
+    await t.rejects(collect(client.read({ from: behind })), { code: 'OFFSET_TRIMMED' });
+  });
+});
+
 t.test('an interrupted move resumes after a trim of its source', async (t) => {
   // Equal entries cannot be matched by their content.
   const texts = ['first', ...Array.from({ length: 10 }, () => 'same'), 'last'];
@@ -90,7 +101,7 @@ t.test('an interrupted move resumes after a trim of its source', async (t) => {
   });
 });
 
-t.test('the advice names the new log, and the readers and producers that it affects', async (t) => {
+t.test('the advice names the new log, where producers find their last entries', async (t) => {
   const fill = (log: MixedLog): void => {
     for (const name of ['silent', 'active']) {
       log.openProducer(name);
@@ -105,18 +116,26 @@ t.test('the advice names the new log, and the readers and producers that it affe
     await active.write('later');
     await active.flush();
     await t.rejects(erase(), {
-      message:
-        /to the log before-upgrade-2,.* positions that you keep outside LogLog.* writer\.last\(\) fails .* again: "silent"; .* --move-entries'$/,
+      message: /to the log before-upgrade-2,.* position outside LogLog.* --move-entries'$/,
     });
+    const [original] = await collect(client.read({ limit: 1 }));
     t.same((await erase(moving)).movedTo, ['before-upgrade-2']);
+    await using silent = client.writer({ producer: 'silent' });
+    const last = await silent.last();
+    t.same(
+      [last?.offset, last?.end, last?.data],
+      [original?.offset, original?.end, original?.data],
+    );
     t.same(await textsIn(client.log('before-upgrade')), ['unrelated']);
     t.same(await textsIn(client.log('before-upgrade-2')), ['silent', 'active']);
     t.equal(String((await active.last())?.data), 'later');
+    await client.logs.delete('before-upgrade-2');
+    await t.rejects(silent.last(), { code: 'OFFSET_TRIMMED' });
 
     const name = 'l'.repeat(63);
     await client.logs.create(name);
     const { end } = await client.log(name).append('entry');
-    const to = await new EntryMove(client.log(name), name, end, never).copy();
+    const to = await new EntryMove(client.log(name), name, end, never).copy([]);
     t.same(await textsIn(client.log(to)), ['entry'], 'the longest name has a destination');
   });
 });
