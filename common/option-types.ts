@@ -2,6 +2,7 @@
 import { types } from 'node:util';
 import type { ErrorCode } from '../proto/errors.js';
 import { LogLogError } from '../proto/errors.js';
+import { isPosition } from '../proto/position.js';
 import { printable } from './printable.js';
 
 interface OptionType {
@@ -50,16 +51,22 @@ export const optionTypes = {
   signal: { what: 'an AbortSignal', accepts: (value) => value instanceof AbortSignal },
   milliseconds: optionOf('number', 'a number of milliseconds'),
   offset: { what: 'a non-negative integer', code: 'OFFSET_INVALID', accepts: isOffset },
-  position: {
-    what: "a non-negative integer, 'start' or 'end'",
+  place: {
+    what: 'a position or a non-negative integer',
     code: 'OFFSET_INVALID',
-    accepts: (value) => value === 'start' || value === 'end' || isOffset(value),
+    accepts: (value): boolean => isOffset(value) || isPosition(value),
+  },
+  startPlace: {
+    what: "a position, a non-negative integer, 'start' or 'end'",
+    code: 'OFFSET_INVALID',
+    accepts: (value): boolean =>
+      value === 'start' || value === 'end' || isOffset(value) || isPosition(value),
   },
   /** Infinity is no limit. */
-  endOffset: {
-    what: 'a non-negative integer',
+  endPlace: {
+    what: 'a position or a non-negative integer',
     code: 'OFFSET_INVALID',
-    accepts: (value) => value === Infinity || isOffset(value),
+    accepts: (value): boolean => value === Infinity || isOffset(value) || isPosition(value),
   },
   limit: {
     what: 'a positive integer',

@@ -69,6 +69,11 @@ export class BatchReader {
     return this.#word(fieldAt.entryCount);
   }
 
+  /** A big-endian, signed word of the chain value. */
+  chainWord(index: number): number {
+    return this.#view.getInt32(this.at + fieldAt.chain + 4 * index);
+  }
+
   /** Moves to the next batch. */
   advance(): void {
     this.at = this.endAt;

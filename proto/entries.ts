@@ -1,7 +1,9 @@
 /** The inside of a batch body: each entry is a length (32 bits, little-endian) and its bytes. */
 import type { Bad, Batch } from './batch.js';
+import type { BatchReader } from './batch-reader.js';
 import { bad } from './batch-reader.js';
 import { batchEntriesMax, entryBytesMax, entryLengthBytes, headerBytes } from './limits.js';
+import { formatPosition, proofOfWords } from './position.js';
 
 /** Frames entries into one body. The caller respects entryBytesMax and bodyBytesMax. */
 export function encodeEntries(entries: readonly Uint8Array[]): Buffer {
@@ -56,10 +58,15 @@ const noBytes: Buffer = Buffer.alloc(0);
 
 /** An entry of the log, as `client.read` yields it. */
 export interface Entry {
-  /** The entry's position in the log, in bytes. It never changes, and identifies the entry. */
+  /** The entry's address in the log, in bytes. A restore can give it to another entry. */
   readonly offset: number;
-  /** The offset after the entry. Pass it as `from` to resume with the next entry. */
+  /** The offset after the entry. */
   readonly end: number;
+  /**
+   * The point after the entry. Save it, and pass it as `from` to resume with the next entry. It is a getter, so
+   * `JSON.stringify` includes it, but a spread or `structuredClone` does not.
+   */
+  readonly position: string;
   /** When the leader appended the entry's batch. Times never decrease along the log. */
   readonly time: Date;
   /**
@@ -69,11 +76,58 @@ export interface Entry {
   readonly data: Buffer;
 }
 
+/** An entry of a batch whose log is unknown. */
+export type StoredEntry = Omit<Entry, 'position'>;
+
+/** Holds its proof as two small integers, which need no allocation and keep no page in memory. */
+class LogEntry implements Entry {
+  declare readonly offset: number;
+  declare readonly end: number;
+  declare readonly time: Date;
+  declare readonly data: Buffer;
+  readonly #logId: string;
+  readonly #proofHigh: number;
+  readonly #proofLow: number;
+
+  constructor(offset: number, end: number, data: Buffer, batch: EnteredBatch) {
+    this.offset = offset;
+    this.end = end;
+    this.time = batch.time;
+    this.data = data;
+    this.#logId = batch.logId;
+    this.#proofHigh = batch.proofHigh;
+    this.#proofLow = batch.proofLow;
+  }
+
+  get position(): string {
+    return formatPosition(this.#logId, this.end, proofOfWords(this.#proofHigh, this.#proofLow));
+  }
+
+  toJSON(): object {
+    return { ...this, position: this.position };
+  }
+}
+
+/** What the entries of one batch share. */
+interface EnteredBatch {
+  readonly logId: string;
+  time: Date;
+  proofHigh: number;
+  proofLow: number;
+}
+
+/** For an entry whose batch is gone. Its position sorts correctly, but the log rejects it. */
+export function withoutProof({ offset, end, time, data }: StoredEntry, logId: string): Entry {
+  return new LogEntry(offset, end, data, { logId, time, proofHigh: 0, proofLow: 0 });
+}
+
 /** The entries of a verified data batch, from the first whose address is at least `from`. */
-export function entriesOf(batch: Batch, from = 0): Iterable<Entry> & Iterator<Entry, undefined> {
-  const { header, body } = batch;
-  const entries = new Entries(body, header.offset + headerBytes, from);
-  entries.enter(0, body.length, header.timeMs);
+export function entriesOf(
+  { header, body }: Batch,
+  from = 0,
+): Iterable<StoredEntry> & Iterator<StoredEntry, undefined> {
+  const entries = new Entries(body, header.offset + headerBytes, from, '');
+  entries.enterBody(0, body.length, header.timeMs);
   return entries;
 }
 
@@ -82,7 +136,7 @@ export class Entries implements Iterable<Entry>, Iterator<Entry, undefined> {
   readonly #bytes: Buffer;
   readonly #base: number;
   readonly #from: number;
-  #time = new Date(0);
+  readonly #batch: EnteredBatch;
   #at = 0;
   #bodyEnd = 0;
   #copy: Buffer = noBytes;
@@ -93,17 +147,25 @@ export class Entries implements Iterable<Entry>, Iterator<Entry, undefined> {
   #copyEnd = 0;
 
   /** `base` is the log offset of the first byte. Entries before the offset `from` are skipped. */
-  constructor(bytes: Buffer, base: number, from: number) {
+  constructor(bytes: Buffer, base: number, from: number, logId: string) {
     this.#bytes = bytes;
     this.#base = base;
     this.#from = from;
+    this.#batch = { logId, time: new Date(0), proofHigh: 0, proofLow: 0 };
   }
 
-  /** Continues with the body between two positions, which lies after the previous one. */
-  enter(bodyAt: number, bodyEnd: number, timeMs: number): void {
+  /** Continues with the current batch of a reader of the same bytes, which lies after the previous one. */
+  enter(batch: BatchReader): void {
+    this.enterBody(batch.bodyAt, batch.endAt, batch.timeMs);
+    this.#batch.proofHigh = batch.chainWord(0);
+    this.#batch.proofLow = batch.chainWord(1);
+  }
+
+  /** Like `enter`, but the entries get no valid position. */
+  enterBody(bodyAt: number, bodyEnd: number, timeMs: number): void {
     this.#at = bodyAt;
     this.#bodyEnd = bodyEnd;
-    this.#time = new Date(timeMs);
+    this.#batch.time = new Date(timeMs);
   }
 
   [Symbol.iterator](): this {
@@ -121,7 +183,7 @@ export class Entries implements Iterable<Entry>, Iterator<Entry, undefined> {
       const isCopied = this.#at - dataAt <= copiedEntryBytesMax;
       const data = isCopied ? this.#copied(dataAt) : bytes.subarray(dataAt, this.#at);
       const end = this.#base + this.#at;
-      return { done: false, value: { offset, end, time: this.#time, data } };
+      return { done: false, value: new LogEntry(offset, end, data, this.#batch) };
     }
     return { done: true, value: undefined };
   }

@@ -87,10 +87,24 @@ const consumption =
     return async (seconds) => batches * entriesPerBatch * (await passes(seconds));
   };
 
+/** Each pass reads the whole log. */
+const replay =
+  (batches: number, entriesPerBatch: number): Row =>
+  async ({ client }) => {
+    const batch = Array<string>(entriesPerBatch).fill(body);
+    await repeat(batches, 1, async () => void (await client.append(batch)));
+    const passes = calls(async () => {
+      for await (const _entry of client.read());
+    }, 1);
+    return async (seconds) => batches * entriesPerBatch * (await passes(seconds));
+  };
+
 const rows: Readonly<Record<string, Row>> = {
   append: async ({ client }) => calls(() => client.append(body)),
   'consume-bulk': consumption(500, 1000),
   'consume-single': consumption(50_000, 1),
+  'log-bulk': replay(500, 1000),
+  'log-single': replay(50_000, 1),
   'stream-1': appends(1),
   'stream-16': appends(16),
   'stream-64': appends(64),

@@ -2,6 +2,7 @@
 import { Command, Option } from 'commander';
 import type { Client } from '../../index.js';
 import { LogLogError } from '../../proto/errors.js';
+import { isPosition, offsetOfPosition } from '../../proto/position.js';
 import type { ClusterOptions, NodeOption } from '../shared/command-options.js';
 import {
   clusterOption,
@@ -9,7 +10,7 @@ import {
   lineageOption,
   logOption,
   nodeOption,
-  parseOffset,
+  parsePlace,
   parsePosition,
   timeoutOption,
   withClient,
@@ -21,9 +22,9 @@ import { Output } from '../shared/output.js';
 import { tuneV8 } from '../shared/v8.js';
 
 interface CatCommandOptions extends ClusterOptions, NodeOption {
-  readonly from: number | 'start' | 'end';
+  readonly from: string | number;
   readonly lineage?: number;
-  readonly to?: number;
+  readonly to?: string | number;
   readonly frame: OutputFrame;
   readonly verify?: true;
 }
@@ -33,14 +34,15 @@ export function catCommand(): Command {
     .summary('write entries as raw bytes')
     .description('Write entries to standard output, byte for byte as they were appended.')
     .addOption(
-      new Option('--from <offset>', "start offset, or 'start'")
+      new Option('--from <position>', "start after this position, at an offset, or at the 'start'")
         .argParser(parsePosition)
         .default('start'),
     )
     .addOption(
-      new Option('--to <offset>', 'stop before this offset (default: the current end)').argParser(
-        parseOffset,
-      ),
+      new Option(
+        '--to <position>',
+        'stop at this position or offset (default: the current end)',
+      ).argParser(parsePlace),
     )
     .addOption(
       new Option(
@@ -70,7 +72,9 @@ export function catCommand(): Command {
 async function cat(client: Client, options: CatCommandOptions, signal: AbortSignal): Promise<void> {
   tuneV8();
   const { from, lineage, to, node, verify } = options;
-  if (typeof from === 'number' && to !== undefined && from > to)
+  const offsetOf = (place?: string | number): number =>
+    isPosition(place) ? offsetOfPosition(place) : Number(place);
+  if (offsetOf(from) > offsetOf(to))
     throw new LogLogError('CONFIG_INVALID', `--from ${from} must not be after --to ${to}`);
   const output = new Output();
   try {

@@ -32,11 +32,11 @@ import { tuneV8 } from '../shared/v8.js';
 import type { Parts } from './cursors/tail-cursor.js';
 import { tailCursor } from './cursors/tail-cursor.js';
 
-/** The names, offsets and time in a line of `--json`. */
-const jsonFieldsBytesMax = 100;
+/** The names, offsets, position and time in a line of `--json`. */
+const jsonFieldsBytesMax = 155;
 
 interface TailCommandOptions extends ClusterOptions, NodeOption, JsonOption, ExecOption {
-  readonly from: number | 'start' | 'end';
+  readonly from: string | number;
   readonly lineage?: number;
   readonly last?: number;
   readonly since?: Date;
@@ -54,7 +54,10 @@ export function tailCommand(): Command {
         'the records of streams, keys, jobs and state machines are always decoded.',
     )
     .addOption(
-      new Option('--from <offset>', "start offset, 'start' or 'end'")
+      new Option(
+        '--from <position>',
+        "start after this position, at an offset, or at 'start' or 'end'",
+      )
         .argParser(parsePosition)
         .default('start'),
     )
@@ -170,7 +173,14 @@ function partsOf(
   const { offset, end, time, data } = entry;
   if (style.json) {
     const operations = decoded?.map((each) => ({ ...each, data: each.data.toString('base64') }));
-    const json = JSON.stringify({ offset, end, time, data: data.toString('base64'), operations });
+    const json = JSON.stringify({
+      offset,
+      end,
+      position: entry.position,
+      time,
+      data: data.toString('base64'),
+      operations,
+    });
     return [`${operations === undefined ? json : printable(json)}\n`];
   }
   if (decoded !== undefined) return decoded.map((operation) => `${lineOf(operation)}\n`);

@@ -11,6 +11,7 @@ import { addressList } from '../../common/settings/syntax.js';
 import type { Client } from '../../index.js';
 import type { DirectoryClient } from '../../embed/directory/connect.js';
 import { LogLogError } from '../../proto/errors.js';
+import { isPosition } from '../../proto/position.js';
 import { checkLogName } from '../../proto/logs.js';
 import type { TargetOptions } from './target.js';
 import { callTimeoutMs, targetOf } from './target.js';
@@ -232,8 +233,17 @@ export function parseOffset(text: string): number {
   throw new LogLogError('OFFSET_INVALID', message);
 }
 
-export function parsePosition(text: string): number | 'start' | 'end' {
-  return text === 'start' || text === 'end' ? text : parseOffset(text);
+/** A position or an offset. */
+export function parsePlace(text: string): string | number {
+  if (isPosition(text)) return text;
+  if (!text.startsWith('p')) return parseOffset(text);
+  const message = `a position is 'p' and 40 digits or letters, as printed by 'loglog end --position'; got '${text}'`;
+  throw new LogLogError('OFFSET_INVALID', message);
+}
+
+/** Like `parsePlace`, or 'start' or 'end'. */
+export function parsePosition(text: string): string | number {
+  return text === 'start' || text === 'end' ? text : parsePlace(text);
 }
 
 export function parseLimit(text: string): number {

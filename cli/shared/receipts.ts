@@ -3,7 +3,7 @@ import type { Appended } from '../../client/write/outgoing-batch.js';
 import { LogLogError, withOutcome } from '../../proto/errors.js';
 
 /** Where the entries of one append are. */
-export type Stored = Pick<Appended, 'offsets' | 'end'>;
+export type Stored = Pick<Appended, 'offsets' | 'end' | 'position'>;
 
 type OnAcknowledged = (stored: Stored, bytes: number) => Promise<void>;
 

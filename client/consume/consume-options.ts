@@ -27,8 +27,8 @@ export interface LogDelivery extends Entry {
 
 /** Options of `client.consume`. */
 export interface LogConsumeOptions {
-  /** Where a new cursor begins: at an offset, at the `'start'` (the default) or at the `'end'`. An existing one ignores it. */
-  readonly from?: number | 'start' | 'end' | undefined;
+  /** Where a new cursor begins: after a position, at an offset, at the `'start'` (the default) or at the `'end'`. An existing one ignores it. */
+  readonly from?: string | number | undefined;
   /** Begins a new cursor at this time, as in `client.read`. */
   readonly since?: Date | number | string | undefined;
   /** Begins a new cursor this many entries before the end. */

@@ -1,5 +1,6 @@
 /** How an operator inspects and moves the cursor of a consumer. Each write ends the hold, so the consumer has to obey it. */
 import type { CursorLag } from '../../proto/cursor-lag.js';
+import { asLogLogError } from '../../proto/errors.js';
 import { isConsumerCursor } from '../../proto/protective-cursors.js';
 import type { ConsumerState, CursorPosition } from '../../proto/service.js';
 import type { ClusterView } from '../cluster/cluster-view.js';
@@ -29,7 +30,13 @@ export async function setCursor(
   expect?: number,
 ): Promise<number> {
   const { cluster, bounds, signal } = context;
-  const position = await locate(context, placement, await bounds.end(true, signal));
+  const known = await bounds.end(true, signal);
+  // The advice of a refused trim, or to undo a move, can name an offset inside an entry. The cursor then goes to the next one.
+  const position = await locate(context, placement, known).catch((error: unknown) => {
+    const { code, end } = asLogLogError(error);
+    if (code !== 'OFFSET_INVALID' || end === undefined) throw error;
+    return locate(context, { ...placement, from: end }, known);
+  });
   await saveCursor(cluster, { name, ...position, ...(expect !== undefined && { expect }) }, signal);
   return position.offset;
 }

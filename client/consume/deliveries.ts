@@ -19,6 +19,7 @@ import { BatchFeed } from '../read/pages.js';
 import type { ReadContext } from '../read/read-start.js';
 import { pageBytesDefault, windowFor } from '../read/read-window.js';
 import type { Handler, LogDelivery } from './consume-options.js';
+import { EntryDelivery } from './entry-delivery.js';
 import type { Tenure } from './tenure.js';
 
 /** Handlers that never wait let the event loop run this often, for renewals and signals. */
@@ -119,14 +120,14 @@ export class Deliveries {
       const chainAt = batch.at + fieldAt.chain;
       const chain = bytes.toString('hex', chainAt, chainAt + chainBytes);
       const point = { end: offset + batch.endAt, chain };
-      entries.enter(batch.bodyAt, batch.endAt, batch.timeMs);
+      entries.enter(batch);
       yield { batchOffset, point, idPrefix: chain.slice(0, idChainDigits) + '-' };
     }
   }
 
   /** A group ends with its page at the latest, so no entry waits for a later one to arrive. */
   async #deliverGroups(page: FeedPage, joinGroup: JoinGroup): Promise<void> {
-    const entries = new Entries(page.bytes, page.offset, this.#tenure.done);
+    const entries = new Entries(page.bytes, page.offset, this.#tenure.done, page.logId);
     let last: { readonly entry: Entry; readonly batch: DeliveredBatch } | undefined;
     for (const batch of this.#batchesOf(page, entries)) {
       for (let { value: entry } = entries.next(); entry; { value: entry } = entries.next()) {
@@ -158,7 +159,7 @@ export class Deliveries {
     const { bytes, offset, recordsEnd = 0 } = page;
     const tenure = this.#tenure;
     const { handler } = this.#parts;
-    const entries = new Entries(bytes, offset, tenure.done);
+    const entries = new Entries(bytes, offset, tenure.done, page.logId);
     for (const { batchOffset, point, idPrefix } of this.#batchesOf(page, entries)) {
       for (let { value: entry } = entries.next(); entry; { value: entry } = entries.next()) {
         if (this.#mustPause()) await this.#pause();
@@ -179,8 +180,8 @@ export class Deliveries {
     }
   }
 
-  #deliveryOf({ offset, end, time, data }: Entry, id: string, attempt: number): LogDelivery {
-    return { offset, end, time, data, id, attempt, signal: this.#tenure.signal };
+  #deliveryOf(entry: Entry, id: string, attempt: number): LogDelivery {
+    return new EntryDelivery(entry, id, attempt, this.#tenure.signal);
   }
 
   /** Resolves when an attempt has succeeded. */

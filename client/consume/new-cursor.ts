@@ -2,6 +2,7 @@
 import type { ChainPoint } from '../../proto/chain-point.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { EndReply, Page } from '../../proto/service.js';
+import { isPosition } from '../../proto/position.js';
 import { coversGap } from '../../proto/space.js';
 import type { ReadableEnd } from '../calls.js';
 import { routeTo } from '../calls.js';
@@ -13,6 +14,7 @@ import type { ReadOptions } from '../read/read-options.js';
 import type { ReadContext } from '../read/read-start.js';
 import { find, searchIn } from '../read/read-start.js';
 import { checkSavedOffset } from '../read/saved-offset.js';
+import { verifyPosition } from '../read/saved-position.js';
 import { hasTrimmedEntries } from '../read/trimmed-entries.js';
 
 export type Placement = Pick<ReadOptions, 'from' | 'since' | 'last' | 'lineage' | 'node'>;
@@ -58,6 +60,8 @@ export async function locate(
   end: EndReply,
 ): Promise<{ readonly offset: number; readonly point?: ChainPoint }> {
   const known = { ...end, isConfirmed: true } as const;
+  const { from, node } = placement;
+  if (isPosition(from)) return verifyPosition(context, from, { known, node });
   const search = searchIn(context, placement, known);
   const offset = await offsetOf(context, search, placement, known);
   const point = await search.pointAt(offset);
@@ -75,12 +79,11 @@ async function offsetOf(
   if (since !== undefined || last !== undefined) return find(context, search, placement);
   if (from === 'end') return known.end;
   const firstOffset = await search.start();
-  if (from === 'start') return firstOffset;
+  if (typeof from === 'string') return firstOffset;
   checkReadable(from, known);
   if (from >= firstOffset) {
-    if (lineage !== undefined) return from;
     const page = await pageAt(context, from, node);
-    checkSavedOffset({ ...page, bytes: page.batches }, from);
+    checkSavedOffset({ ...page, bytes: page.batches }, from, lineage);
     return from;
   }
   const isMissing =

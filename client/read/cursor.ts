@@ -6,13 +6,14 @@ import type {
   ReadCursorsRequest,
   SaveCursorRequest,
 } from '../../proto/service.js';
-import { checkOffset } from '../arguments.js';
+import { checkPlace } from '../arguments.js';
 import type { CallOptions, Within } from '../../common/call-scope.js';
 import { callOptionTypes } from '../../common/call-scope.js';
-import { ask } from '../calls.js';
+import { ask, LogBounds } from '../calls.js';
 import type { ClusterView } from '../cluster/cluster-view.js';
 import { internal } from '../internal.js';
 import { stallMsMax } from '../timing.js';
+import { verifyPosition } from './saved-position.js';
 
 /** Resolves with the log that stores a cursor; undefined if that does not exist, and is not to be created. */
 export type FindLog = (
@@ -50,19 +51,19 @@ export class Cursor {
   }
 
   /**
-   * Records that every entry before `offset` has been processed. Each call writes to the log, so save periodically
+   * Records that every entry up to a position, or before an offset, has been processed. Each call writes to the log, so save periodically
    * rather than after every entry. A running `consume` continues at the new position. The write is skipped if only cursor saves lie between the old and the new position.
    *
    * ```js
    * const cursor = client.cursor('audit');
    * let position;
-   * for await (const { end } of client.read({ from: await cursor.position(), limit: 100 })) position = end;
+   * for await (const entry of client.read({ from: await cursor.position(), limit: 100 })) position = entry.position;
    * if (position !== undefined) await cursor.save(position);
    * ```
    */
-  async save(offset: number, options: CallOptions = {}): Promise<void> {
+  async save(position: string | number, options: CallOptions = {}): Promise<void> {
     checkOptions('save', options, callOptionTypes);
-    await this.#save(options, checkOffset('offset', offset));
+    await this.#save(options, checkPlace('position', position));
   }
 
   /**
@@ -88,13 +89,16 @@ export class Cursor {
 
   async #save(
     options: CallOptions,
-    offset?: number,
+    place?: string | number,
     conditions: CursorConditions = {},
   ): Promise<void> {
-    const cursor = { ...conditions, name: this.name, ...(offset !== undefined && { offset }) };
     await this.#within('saving the cursor', options, async (signal) => {
-      const log = await this.#findLog(offset !== undefined, signal);
-      if (log !== undefined) await saveCursor(log, cursor, signal);
+      const log = await this.#findLog(place !== undefined, signal);
+      if (log === undefined) return;
+      const context = { cluster: log, bounds: new LogBounds(log, signal), signal };
+      const verified = typeof place === 'string' && (await verifyPosition(context, place));
+      const target = typeof place === 'number' ? { offset: place } : verified;
+      await saveCursor(log, { ...conditions, name: this.name, ...target }, signal);
     });
   }
 }

@@ -4,6 +4,7 @@ import type { ChainPoint } from '../../proto/chain-point.js';
 import { adjoins, pointAfter } from '../../proto/batch.js';
 import { LogLogError } from '../../proto/errors.js';
 import { lineagesDiffer } from '../../proto/lineage.js';
+import { lostHistoryRemedy } from '../../proto/position.js';
 
 export class HistoryGuard {
   /** The only lineage that the caller accepts, if it named one. */
@@ -13,12 +14,13 @@ export class HistoryGuard {
   /** The end of the last accepted batch, or the point that the caller has given. */
   #point: ChainPoint | undefined;
   /** Set until a new stream has delivered a batch. Within one stream, the history cannot change. */
-  #isReconnected = false;
+  #isReconnected: boolean;
 
   /** `point` must adjoin the first batch. */
   constructor(required: number | undefined, point?: ChainPoint) {
     this.#required = required;
     this.#point = point;
+    this.#isReconnected = point !== undefined;
   }
 
   /** Throws HISTORY_CHANGED if the caller named another lineage. */
@@ -61,16 +63,14 @@ export class HistoryGuard {
   }
 }
 
-const remedy = 'discard the state derived from the log and read it from the start';
-
 function changed(offset: number, expected: number | undefined, found: number): LogLogError {
   const message =
     `offset ${offset} belongs to lineage ${expected}, but the log has lineage ${found}: the cluster ` +
-    `was restored or recovered; ${remedy}`;
+    `was restored or recovered; ${lostHistoryRemedy}`;
   return new LogLogError('HISTORY_CHANGED', message);
 }
 
 function reverted(offset: number): LogLogError {
-  const message = `the log no longer has the entries that were read before offset ${offset}: its nodes were reverted to earlier copies; ${remedy}`;
+  const message = `the log no longer has the entries that were read before offset ${offset}: its nodes were reverted to earlier copies; ${lostHistoryRemedy}`;
   return new LogLogError('HISTORY_CHANGED', message);
 }

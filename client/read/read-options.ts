@@ -7,8 +7,11 @@ import { LogLogError } from '../../proto/errors.js';
 
 /** Options of `client.read`. Without any, it reads from the start of the log to its current end. */
 export interface ReadOptions {
-  /** Starts at the first entry at or after this offset. The default is `'start'`, the oldest entry in the log. */
-  readonly from?: number | 'start' | 'end' | undefined;
+  /**
+   * Starts after this position, at the `'start'` of the log (the default) or at its `'end'`. A number is an offset that the
+   * log has returned, or that plus one. Only a position detects that the log has lost entries.
+   */
+  readonly from?: string | number | undefined;
   /**
    * Starts at the first entry that was appended at or after this time, or at the end if there is none. It accepts a
    * Date, Unix time in milliseconds, or text as for `loglog tail --since`, such as `'10m'` or `'2026-01-31'`.
@@ -17,12 +20,12 @@ export interface ReadOptions {
   /** Starts this many entries before `to`, or before the end of the log. Entries are still returned in log order. */
   readonly last?: number | undefined;
   /**
-   * The lineage that `from` was saved in, as returned by `end()`. Reading fails with HISTORY_CHANGED
+   * The lineage that a numeric `from` was saved in, as returned by `end()`. Reading fails with HISTORY_CHANGED
    * if the cluster has been restored or recovered since.
    */
   readonly lineage?: number | undefined;
-  /** Stops before the first entry at or after this offset. */
-  readonly to?: number | undefined;
+  /** Stops after the entry with this position, or before the first entry at or after this offset. */
+  readonly to?: string | number | undefined;
   /** Stops after this many entries; unlimited by default. */
   readonly limit?: number | undefined;
   /** Waits for new entries indefinitely. By default, reading stops at the current end of the log. */
@@ -51,11 +54,11 @@ export const sinceType = {
 };
 
 export const readOptionTypes: OptionTypes<ReadOptions> = {
-  from: optionTypes.position,
+  from: optionTypes.startPlace,
   since: sinceType,
   last: optionTypes.limit,
   lineage: { ...optionTypes.offset, code: 'INVALID_ARGUMENT' },
-  to: optionTypes.endOffset,
+  to: optionTypes.endPlace,
   limit: optionTypes.limit,
   follow: optionTypes.flag,
   node: optionTypes.text,

@@ -1,10 +1,13 @@
-/** Turns the options `from`, `since` and `last` into the offset at which a read begins. */
+/** Turns the options `from`, `since`, `last` and `to` into the offsets between which a read runs. */
+import type { ChainPoint } from '../../proto/chain-point.js';
+import { isPosition, offsetOfPosition } from '../../proto/position.js';
 import type { LogBounds, ReadableEnd } from '../calls.js';
 import { routeTo } from '../calls.js';
 import type { ClusterView } from '../cluster/cluster-view.js';
 import { LogSearch } from './log-search.js';
 import type { ReadOptions } from './read-options.js';
 import { timeOf } from './read-options.js';
+import { checkPositionLog, verifyPosition } from './saved-position.js';
 
 export interface ReadContext {
   readonly cluster: ClusterView;
@@ -20,9 +23,46 @@ export interface ReadStart {
   readonly lineage: number | undefined;
   /** The end that a search has used. Reading stops there, so that `last` yields no more than its count. */
   readonly known?: ReadableEnd;
+  /** The point that the first batch must adjoin, if `from` was a position. */
+  readonly point?: ChainPoint | undefined;
+}
+
+/** The offset of the option `to`. `startOf` verifies its history. */
+export function endOffsetOf({ to = Infinity }: ReadOptions): number {
+  return typeof to === 'string' ? offsetOfPosition(to) : to;
 }
 
 export async function startOf(context: ReadContext, options: ReadOptions): Promise<ReadStart> {
+  const { from, to, node, lineage } = options;
+  const positions = [from, to].filter(isPosition);
+  if (positions.length === 0) return startWithoutPosition(context, options);
+  const known = await endForPositions(context, positions, options);
+  if (isPosition(to)) await verifyPosition(context, to, { known, node });
+  if (!isPosition(from))
+    return startWithoutPosition(context, { ...options, lineage: lineage ?? known.lineage });
+  const { offset, point } = await verifyPosition(context, from, { known, node });
+  return { from: offset, mayBeginLater: false, lineage, known, point };
+}
+
+/** A follower waits for a leader, unless the reachable nodes have its positions. */
+async function endForPositions(
+  { cluster, bounds, signal }: ReadContext,
+  positions: readonly string[],
+  { follow = false }: ReadOptions,
+): Promise<ReadableEnd> {
+  await cluster.ready(signal);
+  for (const position of positions) checkPositionLog(cluster, position);
+  const furthest = Math.max(...positions.map(offsetOfPosition));
+  for (;;) {
+    const known = await bounds.readable(signal);
+    if (!follow || known.isConfirmed || (furthest <= known.end && !known.isLost)) return known;
+  }
+}
+
+async function startWithoutPosition(
+  context: ReadContext,
+  options: ReadOptions,
+): Promise<ReadStart> {
   const { from = 'start', since, last, lineage } = options;
   const { bounds, signal } = context;
   if (since !== undefined || last !== undefined) {
@@ -31,7 +71,7 @@ export async function startOf(context: ReadContext, options: ReadOptions): Promi
     return { from: found, mayBeginLater: true, lineage, known };
   }
   if (from === 'start') return { from: 0, mayBeginLater: true, lineage };
-  const offset = from === 'end' ? (await bounds.readable(signal)).end : from;
+  const offset = typeof from === 'number' ? from : (await bounds.readable(signal)).end;
   return { from: offset, mayBeginLater: false, lineage };
 }
 
@@ -48,8 +88,8 @@ export function find(
   search: LogSearch,
   options: ReadOptions,
 ): Promise<number> {
-  const { since, last, to = Infinity } = options;
+  const { since, last } = options;
   if (last === undefined) return search.since(timeOf(since, cluster.environment.clock.wallMs()));
   if (last === Infinity) return search.start();
-  return search.last(last, to);
+  return search.last(last, endOffsetOf(options));
 }

@@ -3,6 +3,7 @@
  * can therefore pass the position of a reader that has missed nothing, which is the normal case in an idle log.
  */
 import { LogLogError } from '../../proto/errors.js';
+import type { BasePiece } from '../../proto/service.js';
 import { ask } from '../calls.js';
 import type { ClusterView } from '../cluster/cluster-view.js';
 
@@ -19,19 +20,30 @@ export async function hasTrimmedEntries(
   signal: AbortSignal,
 ): Promise<boolean> {
   try {
-    return await ask(cluster, signal, {
-      what: 'reading the start of the log',
-      route: { type: 'any' },
-      attemptTimeoutMs,
-      async ask(service, attempt) {
-        const base = await service.readBase({ position, ...cluster.identity() }, attempt);
-        if (base.dataEnd === undefined || base.dataEnd > offset) return true;
-        if (base.firstOffset >= firstOffset) return false;
-        throw new LogLogError('UNAVAILABLE', `node has not trimmed its log to ${firstOffset} yet`);
-      },
-    });
+    const { dataEnd } = await readTrimmedPart(cluster, firstOffset, signal, offset);
+    return dataEnd === undefined || dataEnd > offset;
   } catch (error) {
     if (signal.aborted) throw error;
     return true;
   }
+}
+
+/** Asks a node that has trimmed its log to `firstOffset`, or has at least trimmed an entry after `offset`. */
+export function readTrimmedPart(
+  cluster: ClusterView,
+  firstOffset: number,
+  signal: AbortSignal,
+  offset = Infinity,
+): Promise<BasePiece> {
+  return ask(cluster, signal, {
+    what: 'reading the start of the log',
+    route: { type: 'any' },
+    attemptTimeoutMs,
+    async ask(service, attempt) {
+      const base = await service.readBase({ position, ...cluster.identity() }, attempt);
+      const { dataEnd } = base;
+      if (dataEnd === undefined || dataEnd > offset || base.firstOffset >= firstOffset) return base;
+      throw new LogLogError('UNAVAILABLE', `node has not trimmed its log to ${firstOffset} yet`);
+    },
+  });
 }

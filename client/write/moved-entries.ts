@@ -1,7 +1,7 @@
 /** Finds a named producer's last entry after `loglog reclaim --erase --move-entries` has moved it to another log. */
 import { BatchReader } from '../../proto/batch-reader.js';
 import type { Batch } from '../../proto/batch.js';
-import type { Entry } from '../../proto/entries.js';
+import type { StoredEntry } from '../../proto/entries.js';
 import { entriesOf } from '../../proto/entries.js';
 import { asLogLogError } from '../../proto/errors.js';
 import { entryLengthBytes } from '../../proto/limits.js';
@@ -32,7 +32,11 @@ export function lastEntryToken(sourceEnd: number, offset: number | '' = ''): str
 }
 
 /** Returns the entry that ended at `end`, whose read has failed with `error`. Throws that error unless the entry was moved. */
-export type MovedLookup = (error: unknown, end: number, signal: AbortSignal) => Promise<Entry>;
+export type MovedLookup = (
+  error: unknown,
+  end: number,
+  signal: AbortSignal,
+) => Promise<StoredEntry>;
 
 export function movedLookup(client: MovedLog, source: string | undefined): MovedLookup {
   return async (error, end, signal) => {
@@ -47,13 +51,13 @@ export function movedLookup(client: MovedLog, source: string | undefined): Moved
   };
 }
 
-/** Returns the entry that ended at `end` in the source, with that position and the time of the move. */
+/** Returns the entry that ended at `end` in the source, with those offsets and the time of the move. */
 async function findMovedEntry(
   client: MovedLog,
   source: string | undefined,
   end: number,
   signal: AbortSignal,
-): Promise<Entry | undefined> {
+): Promise<StoredEntry | undefined> {
   const { logs } = await client.logs.list({ signal });
   const prefix = lastEntryToken(end);
   for (let number = 1; number <= logs.length; number += 1) {

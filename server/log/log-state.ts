@@ -5,6 +5,7 @@
  */
 import type { BatchHeader, Chain, KeyHash } from '../../proto/batch.js';
 import { batchEnd, noProducer } from '../../proto/batch.js';
+import type { ChainPoint } from '../../proto/chain-point.js';
 import { checkEntries } from '../../proto/entries.js';
 import { assert } from '../../proto/errors.js';
 import { entryLengthBytes, tokenBytesMax } from '../../proto/limits.js';
@@ -36,6 +37,9 @@ interface Fields {
   lastTerm: number;
   lastTimeMs: number;
   dataEnd: number;
+  /** The parts of `dataPoint`. The chain value is null before the first batch that has `pointsSequence`. */
+  pointEnd: number;
+  pointChain: Chain | null;
   token: Buffer | null;
   terms: readonly TermStart[];
   memberships: readonly MembershipAt[];
@@ -50,6 +54,12 @@ interface Fields {
   readonly producers: Producers;
   readonly keys: AppendKeys;
 }
+
+/**
+ * The sequence number of a `noop` batch from which on the state has a `dataPoint`. Releases before 0.14.0 wrote 0, and the
+ * digests of their bases must not change.
+ */
+export const pointsSequence = 1;
 
 const kindsWithState: ReadonlySet<BatchHeader['kind']> = new Set([
   'fence',
@@ -82,6 +92,8 @@ export class LogState {
       lastTerm: 0,
       lastTimeMs: 0,
       dataEnd: 0,
+      pointEnd: 0,
+      pointChain: null,
       token: null,
       terms: [],
       memberships: [],
@@ -124,6 +136,17 @@ export class LogState {
   /** End of the last data batch, apart from the records of machines that have left; 0 if there is none. */
   get dataEnd(): number {
     return this.#fields.dataEnd;
+  }
+
+  /**
+   * A point with no entry after it: that of the last data batch. If an earlier release wrote that batch, or there is none, it
+   * is the point of the first `noop` with `pointsSequence`, and until then the end of the log.
+   */
+  get dataPoint(): ChainPoint {
+    const { pointEnd, pointChain, endOffset, endChain } = this.#fields;
+    return pointChain === null
+      ? { end: endOffset, chain: endChain }
+      : { end: pointEnd, chain: pointChain };
   }
 
   /** The current fencing token; null if there is none. */
@@ -236,6 +259,13 @@ export class LogState {
     fields.lastTerm = header.term;
     fields.lastTimeMs = header.timeMs;
     if (header.kind === 'data') fields.dataEnd = fields.endOffset;
+    const movesPoint =
+      fields.pointChain === null
+        ? header.kind === 'noop' && header.sequence === pointsSequence
+        : header.kind === 'data';
+    if (!movesPoint) return;
+    fields.pointEnd = fields.endOffset;
+    fields.pointChain = header.chain;
   }
 
   #takeRole(role: Role): void {
@@ -269,6 +299,8 @@ export class LogState {
       lastTerm: terms.at(-1)?.term ?? 0,
       lastTimeMs: timeMs,
       dataEnd: Math.min(this.dataEnd, offset),
+      pointEnd: 0,
+      pointChain: null,
       terms,
       memberships: this.memberships.filter(({ end }) => end <= offset),
       role: null,
@@ -302,6 +334,8 @@ export class LogState {
       holds,
       producers,
       keys,
+      pointEnd,
+      pointChain,
       ...rest
     } = this.#fields;
     return {
@@ -319,6 +353,7 @@ export class LogState {
       ...(space !== null && { space }),
       ...(role !== null && { role }),
       ...(holds.size > 0 && { holds: holdsToJson(holds) }),
+      ...(pointChain !== null && { pointEnd, pointChain }),
     };
   }
 
@@ -327,12 +362,15 @@ export class LogState {
     const fields = asFields(value, "the log's state");
     const count = (name: string) => asCount(fields[name], `the log's state: ${name}`);
     const text = (name: string) => asText(fields[name], `the log's state: ${name}`);
+    const hasPoint = fields['pointChain'] !== undefined;
     return new LogState({
       endOffset: count('endOffset'),
       endChain: text('endChain'),
       lastTerm: count('lastTerm'),
       lastTimeMs: count('lastTimeMs'),
       dataEnd: count('dataEnd'),
+      pointEnd: hasPoint ? count('pointEnd') : 0,
+      pointChain: hasPoint ? text('pointChain') : null,
       token: fields['token'] === null ? null : ownedCopy(Buffer.from(text('token'), 'hex')),
       terms: asList(fields['terms'], "the log's terms").map(termStartFromJson),
       memberships: asList(fields['memberships'], "the log's memberships").map(membershipAtFromJson),

@@ -3,6 +3,7 @@ import type { Batch, BatchHeader, BatchKind } from '../../proto/batch.js';
 import { batchEnd, noKey, noProducer, sumsOf } from '../../proto/batch.js';
 import { checkEntries } from '../../proto/entries.js';
 import { assert } from '../../proto/errors.js';
+import { pointsSequence } from '../log/log-state.js';
 import { membershipIn } from '../log/membership-body.js';
 import type { Mark } from '../raft/types.js';
 
@@ -15,7 +16,8 @@ export type Proposal = Pick<
 export function ownProposal(kind: BatchKind, body: Buffer): Proposal {
   const entries = checkEntries(body);
   assert(entries.ok, 'a leader frames its entries correctly');
-  const unproduced = { producer: noProducer, epoch: 0, sequence: 0, key: noKey };
+  const sequence = kind === 'noop' ? pointsSequence : 0;
+  const unproduced = { producer: noProducer, epoch: 0, sequence, key: noKey };
   return { kind, ...unproduced, entryCount: entries.count, ...sumsOf(body) };
 }
 

@@ -125,7 +125,13 @@ t.test('entries before malformed input are appended and acknowledged', async (t)
 t.test('tail --json prints the offset, the time and the data in base64', async (t) => {
   const [offset] = await shell.append([], 'json\n');
   const { time, ...rest } = await shell.json('tail', '--from', String(offset));
-  t.same(rest, { offset, end: await shell.end(), data: Buffer.from('json').toString('base64') });
+  const { position } = await shell.json('end');
+  t.same(rest, {
+    offset,
+    end: await shell.end(),
+    position,
+    data: Buffer.from('json').toString('base64'),
+  });
   t.ok(Math.abs(Date.parse(time) - Date.now()) < 60_000);
 });
 

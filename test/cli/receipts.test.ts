@@ -4,7 +4,8 @@ import { Receipts } from '../../cli/shared/receipts.js';
 import type { Outcome } from '../../proto/errors.js';
 import { LogLogError } from '../../proto/errors.js';
 
-const acknowledged = (offset: number) => Promise.resolve({ offsets: [offset], end: offset + 1 });
+const acknowledged = (offset: number) =>
+  Promise.resolve({ offsets: [offset], end: offset + 1, position: '' });
 
 function failed(outcome: Outcome) {
   const durable = Promise.reject(new LogLogError('DEADLINE', 'too late', { outcome }));
@@ -28,7 +29,7 @@ t.test('acknowledgements are reported in the order of the entries', async (t) =>
   await new Promise((resolve) => setImmediate(resolve));
   t.same(reported, []);
   t.equal(receipts.pending, 2);
-  acknowledge({ offsets: [1], end: 2 });
+  acknowledge({ offsets: [1], end: 2, position: '' });
   await receipts.settled();
   t.same(reported, [1, 2]);
   t.equal(receipts.count, 2);
@@ -64,7 +65,7 @@ t.test('an error while reporting is thrown', async (t) => {
 
 t.test('a full window opens when its oldest append is reported', async (t) => {
   const { reported, receipts } = collect();
-  receipts.add(Promise.resolve({ offsets: [1, 2, 3], end: 4 }), 3, 3);
+  receipts.add(Promise.resolve({ offsets: [1, 2, 3], end: 4, position: '' }), 3, 3);
   receipts.add(new Promise(() => {}), 2, 2);
   await receipts.pendingBelow(4);
   t.same(reported, [1, 2, 3]);

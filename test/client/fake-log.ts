@@ -91,7 +91,7 @@ export class FakeLog {
       at += entryLengthBytes + entry.length;
       return at - entryLengthBytes - entry.length;
     });
-    const reply = { offset, end, entryOffsets, existing: false };
+    const reply = { offset, end, entryOffsets, existing: false, proof: '0'.repeat(16) };
     this.keys.set(key, reply);
     return reply;
   }

@@ -23,7 +23,8 @@ function expected(all: readonly Entry[], options: ReadOptions): number[] {
   const { from = 0, since = 0, last = Infinity, to = Infinity, limit } = options;
   return all
     .filter(
-      ({ offset, time }) => offset >= Number(from) && offset < to && Number(time) >= Number(since),
+      ({ offset, time }) =>
+        offset >= Number(from) && offset < Number(to) && Number(time) >= Number(since),
     )
     .slice(-last)
     .slice(0, limit)
@@ -38,7 +39,9 @@ function anyOptions(all: readonly Entry[]): fc.Arbitrary<ReadOptions> {
   const count = fc.oneof(fc.integer({ min: 1, max: 8 }), fc.integer({ min: 1, max: 400 }));
   const start = fc.oneof(
     fc.constant({}),
-    fc.record({ from: offset }),
+    fc.record({
+      from: fc.constantFrom(...all.flatMap((one) => [one.offset, one.offset + 1, one.end])),
+    }),
     fc.record({ last: count }),
     fc.record({
       since: fc.oneof(
@@ -159,13 +162,14 @@ t.test('a short read transfers little more than its entries', async (t) => {
   const site = await EventSite.start(t, { node: { segmentBytesMax: 2 ** 22 } });
   const small = Array<string>(20).fill('x'.repeat(100));
   for (let i = 0; i < 200; i += 1) await site.run(site.log.append(small));
+  const [from] = await offsetsOf(site, { last: 1, to: 5100 });
   const beforeLarge = await site.run(site.log.append('x'));
   await site.append('y'.repeat(200_000));
   for (let i = 0; i < 20; i += 1) await site.run(site.log.append(small));
   const transferred = await countTransfers(site);
   for (const options of [
-    { from: 5000, limit: 1 },
-    { from: 5000, to: 5300 },
+    { from, limit: 1 },
+    { from, to: 5300 },
     { from: beforeLarge.offset, limit: 1 },
     { from: beforeLarge.offset, to: beforeLarge.end },
     { last: 20 },

@@ -42,7 +42,7 @@ for (const how of ['restore', 'recovery'])
     const rejected: number[] = [];
     for (let from = point - 10; from <= end; from += 1) {
       if ((await codeOf({ from })) === undefined) continue;
-      const mustPass = from <= point || returned.has(from) || returned.has(from - 1);
+      const mustPass = returned.has(from) || returned.has(from - 1);
       (mustPass ? wronglyRejected : rejected).push(from);
     }
     t.same(wronglyRejected, []);
@@ -53,7 +53,10 @@ for (const how of ['restore', 'recovery'])
       t.equal(await codeOf({ from, ...options }), 'HISTORY_CHANGED');
     await t.rejects(site.consumed('new', { from }), { code: 'HISTORY_CHANGED' });
     t.equal(await site.run(log.cursor('new').position()), undefined);
-    t.same(await site.texts({ from, lineage }), ['', 'three', 'last']);
+    await t.rejects(site.texts({ from, lineage }), {
+      code: 'OFFSET_INVALID',
+      end: entries[2]?.offset,
+    });
     t.same(await site.texts({ from: point }), ['one', '', 'three', 'last'], 'the remedy');
   });
 

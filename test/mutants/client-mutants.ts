@@ -87,7 +87,11 @@ export const clientMutations: readonly Mutation[] = [
     'reads are committed',
     'reader-at-batch',
     'begins with the batch instead of the entry that was asked for',
-    ['new Entries(bytes, offset, wanted.from)', 'new Entries(bytes, offset, 0)', 'WantedEntries'],
+    [
+      'new Entries(bytes, offset, wanted.from, logId)',
+      'new Entries(bytes, offset, 0, logId)',
+      'WantedEntries',
+    ],
   ),
   breaks('reads are committed', 'reader-ends-early', 'ends where the log of any one node does', [
     'this.end(true, scope.signal)',

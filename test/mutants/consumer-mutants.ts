@@ -96,8 +96,8 @@ export const consumerMutations: readonly Mutation[] = [
     'Consumer',
   ]),
   breaks(consumer, 'trimmed-entries-skipped', 'passes over trimmed entries silently', [
-    'base.dataEnd > offset',
-    'false',
+    'return dataEnd === undefined || dataEnd > offset;',
+    'return false;',
     'hasTrimmedEntries',
   ]),
   breaks(consumer, 'save-over-entries-skipped', 'skips a save that passes entries', [

@@ -14,6 +14,7 @@ import { keyMutations } from './key-mutants.js';
 import { leaderMutations } from './leader-mutants.js';
 import { linkMutations } from './links-mutants.js';
 import { oneHostMutations } from './one-host-mutants.js';
+import { positionMutations } from './position-mutants.js';
 import { logMutations } from './log-mutants.js';
 import { disasterMutations } from './disaster-mutants.js';
 import { machineMutations } from './machine-mutants.js';
@@ -173,6 +174,12 @@ export const areas: readonly Area[] = [
       'client/manual-trim.test.js',
       'simulation/client/consumers.slow.js',
     ],
+  },
+  {
+    name: 'positions',
+    mutations: positionMutations,
+    isCore: false,
+    tests: ['client/positions.test.js', 'simulation/positions/positions.slow.js'],
   },
   {
     name: 'repair',

@@ -162,6 +162,7 @@ export const rules = {
   'only the holder moves a cursor': 'and only forward, unless an operator intervenes',
   'a read begins where it is told': 'by time or by count, and transfers little else',
   'an erasure keeps live data': 'and gives up entries or restore points only on an order',
+  'a position never lies': 'resuming at it delivers everything after it, or fails',
   'clients keep order': 'each entry once, under one sequence, to the current leader',
 } as const;
 

@@ -37,8 +37,9 @@ export const serverMutations: readonly Mutation[] = [
     'acknowledge-when-ordered',
     'acknowledges an append that has its place',
     [
-      'this.#acknowledge(append, { offset: header.offset, end: batchEnd(header), existing: false });',
-      "append.done({ type: 'committed', offset: header.offset, end: batchEnd(header), existing: false });",
+      'const end = batchEnd(header); this.#waitFor(end,',
+      'const end = batchEnd(header); this.#waitFor(0,',
+      'Orderer',
     ],
   ),
   breaks(
@@ -74,10 +75,7 @@ export const serverMutations: readonly Mutation[] = [
     'retries are exact',
     'retry-answered-at-once',
     'acknowledges a retry whose original is not committed',
-    [
-      'this.#acknowledge(append, { ...verdict, existing: true });',
-      "append.done({ ...verdict, type: 'committed', existing: true });",
-    ],
+    ['this.#waitFor(end,', 'this.#waitFor(0,', '#acknowledgeAgain'],
   ),
   breaks('producers are in order', 'gap-taken', 'takes a batch with a gap before it', [
     'this.#lastSequence !== 0 && sequence !== this.#lastSequence + 1',

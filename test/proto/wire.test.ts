@@ -190,7 +190,13 @@ const all: Record<string, Carried> = {
     loglogMethods.append.request,
     record(
       { entries: fc.array(bytes({ maxLength: 100 })) },
-      { expect: integer, token: bytes({ maxLength: 64 }), key: name, ...clusterId },
+      {
+        expect: integer,
+        expectPosition: text,
+        token: bytes({ maxLength: 64 }),
+        key: name,
+        ...clusterId,
+      },
     ),
   ),
   appendReply: carried(
@@ -200,6 +206,7 @@ const all: Record<string, Carried> = {
       end: integer,
       entryOffsets: fc.array(integer),
       existing: fc.boolean(),
+      proof: text,
     }),
   ),
   writeHello: carried(
@@ -237,7 +244,7 @@ const all: Record<string, Carried> = {
   endRequest: carried(loglogMethods.end.request, record({ linearizable: fc.boolean() }, clusterId)),
   endReply: carried(
     loglogMethods.end.reply,
-    record({ end: integer, dataEnd: integer, lineage: integer }),
+    record({ end: integer, dataEnd: integer, lineage: integer, position: text }),
   ),
   statusRequest: carried(loglogMethods.status.request, record({}, { padding: name, ...clusterId })),
   statusReply: carried(codec.statusReply, nodeStatus),
@@ -361,7 +368,7 @@ t.test('an integer out of range is rejected, not truncated', async (t) => {
   t.throws(() => loglogMethods.read.request.encode({ ...request, offset: 2 ** 53 }), {
     message: /^ReadRequest\.offset must be an integer from 0 to 9007199254740991/,
   });
-  const reply = { offset: 0, end: 0, existing: false };
+  const reply = { offset: 0, end: 0, existing: false, proof: '' };
   t.throws(() => loglogMethods.append.reply.encode({ ...reply, entryOffsets: [1, -1] }), {
     message: /^AppendResponse\.entryOffsets/,
   });

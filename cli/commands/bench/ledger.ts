@@ -3,7 +3,8 @@
  * offset that was acknowledged. Takes constant memory, however many entries there are.
  */
 import { randomBytes } from 'node:crypto';
-import type { Entry, Position } from '../../../index.js';
+import type { Position } from '../../../index.js';
+import type { StoredEntry } from '../../../proto/entries.js';
 
 export interface LedgerCheck {
   /** Acknowledged entries, including those of the warm-up. */
@@ -70,14 +71,14 @@ export class Ledger {
   }
 
   /** To be called once for every entry in the sample. */
-  acknowledged(sequence: number, position: Position): void {
+  acknowledged(sequence: number, position: Omit<Position, 'position'>): void {
     this.#acknowledged.add(sequence % this.payload.modulus, position.offset);
     this.#from = Math.min(this.#from, position.offset);
     this.reaches(position);
   }
 
   /** To be called for the last entry too, which may not be in the sample. */
-  reaches({ end }: Position): void {
+  reaches({ end }: Pick<Position, 'end'>): void {
     this.#to = Math.max(this.#to, end);
   }
 
@@ -88,7 +89,7 @@ export class Ledger {
 
   /** Takes the entries of `range`. */
   async compare(
-    entries: AsyncIterable<Entry>,
+    entries: AsyncIterable<StoredEntry>,
     onRead: (offset: number) => void,
   ): Promise<LedgerCheck> {
     const { payload } = this;

@@ -16,6 +16,7 @@ import { shown } from '../../../common/option-types.js';
 import { formatElapsed, formatSize } from '../../../common/wording.js';
 import type { Client, Entry } from '../../../index.js';
 import { asLogLogError, LogLogError } from '../../../proto/errors.js';
+import { isPosition } from '../../../proto/position.js';
 import type { ClusterOptions, JsonOption } from '../../shared/command-options.js';
 import {
   callTimeoutMs,
@@ -69,11 +70,18 @@ class Target {
   /** The entry that the consumer fails at, or else the first that it has not processed. */
   nextEntry({ offset, failure }: ConsumerDetails): Promise<Entry | undefined> {
     return withinDeadline(this.limits.timeoutMs, async (signal) => {
-      // The saved position belongs to the current history, wherever in an entry it lies.
       const { lineage } = await this.client.end({ signal });
-      const from = failure?.offset ?? offset;
-      for await (const entry of this.client.read({ from, lineage, limit: 1, signal })) return entry;
-      return undefined;
+      const entryAt = async (from: number): Promise<Entry | undefined> => {
+        for await (const entry of this.client.read({ from, lineage, limit: 1, signal }))
+          return entry;
+        return undefined;
+      };
+      // A program can have saved an offset inside an entry. The error names the next one.
+      return entryAt(failure?.offset ?? offset).catch((error: unknown) => {
+        const { code, end } = asLogLogError(error);
+        if (code !== 'OFFSET_INVALID' || end === undefined) throw error;
+        return entryAt(end);
+      });
     });
   }
 
@@ -243,7 +251,7 @@ export function setSubcommand(): Command {
     .description('Move or create a cursor. A running consumer continues at the new position.')
     .argument(
       '[position]',
-      "an offset, 'start', 'end', an age (10m) or an ISO 8601 date with dashes",
+      "a position, an offset, 'start', 'end', an age (10m) or an ISO 8601 date with dashes",
     )
     .addOption(
       new Option(
@@ -270,7 +278,7 @@ function placementOf(position: string | undefined, since: Date | undefined): Pla
   if ((position === undefined) === (since === undefined))
     throw invalid("pass either a position or --since, as in 'loglog cursors set NAME start'");
   if (position === undefined) return { since };
-  if (position === 'start' || position === 'end') return { from: position };
+  if (position === 'start' || position === 'end' || isPosition(position)) return { from: position };
   return /^[\d.]+$/.test(position)
     ? { from: parseOffset(position) }
     : { since: parseTime(position) };

@@ -9,7 +9,8 @@ import type { Clock } from '../../../common/clock.js';
 import type { Logger } from '../../../common/logger.js';
 import { withKind } from '../../../common/logger.js';
 import type { ChainPoint } from '../../../proto/chain-point.js';
-import { adjoins } from '../../../proto/batch.js';
+import type { Chain } from '../../../proto/batch.js';
+import { adjoins, batchEnd } from '../../../proto/batch.js';
 import { asLogLogError, LogLogError } from '../../../proto/errors.js';
 import type { Buckets } from '../../archive/bucket.js';
 import { downloadBase } from '../../archive/bucket.js';
@@ -38,14 +39,21 @@ export interface HistoryParts {
   readonly expectsArchive: () => boolean;
 }
 
+/** What the base at the start of the log says of the trimmed part; see `BasePiece`. */
+interface TrimmedPart {
+  readonly dataEnd: number;
+  readonly dataPoint?: ChainPoint;
+  readonly firstPoint?: ChainPoint;
+}
+
 export class History {
   /** Reads the whole log, for uploads and bases. */
   readonly source: RunSource;
   readonly #parts: HistoryParts;
   readonly #stopping = new AbortController();
   #cold: ColdReader | undefined;
-  /** The last result of `dataEndAt`, unless it has failed. Concurrent callers share it. */
-  #trimmed: { readonly offset: number; readonly dataEnd: Promise<number> } | undefined;
+  /** The last result of `trimmedPart`, unless it has failed. Concurrent callers share it. */
+  #trimmed: { readonly offset: number; readonly part: Promise<TrimmedPart> } | undefined;
   /** Set from the first failed read of the archive until the next successful one. */
   #outage: { readonly sinceMs: number; hasWarned: boolean } | undefined;
 
@@ -122,19 +130,40 @@ export class History {
 
   /** The end of the last entry before `offset`, which is `firstOffset`; 0 if there was none. */
   async dataEndAt(offset: number): Promise<number> {
-    const dataEnd = await this.#baseDataEnd(offset);
-    // A base from before the machines have left the log counts their records as entries.
-    return entriesEndOf(this.#parts.store.committed.role, dataEnd);
+    return (await this.trimmedPart(offset)).dataEnd;
   }
 
-  async #baseDataEnd(offset: number): Promise<number> {
-    if (offset === 0) return 0;
-    if (this.#trimmed?.offset === offset) return this.#trimmed.dataEnd;
-    const what = `the base at offset ${offset}`;
-    const dataEnd = this.base(offset).then((bytes) => decodeBase(bytes, what).dataEnd);
-    dataEnd.catch(() => (this.#trimmed = undefined));
-    this.#trimmed = { offset, dataEnd };
-    return dataEnd;
+  /** `offset` is `firstOffset`. */
+  async trimmedPart(offset: number): Promise<TrimmedPart> {
+    const part = await this.#partInBase(offset);
+    // A base from before the machines have left the log counts their records as entries.
+    return { ...part, dataEnd: entriesEndOf(this.#parts.store.committed.role, part.dataEnd) };
+  }
+
+  async #partInBase(offset: number): Promise<TrimmedPart> {
+    if (offset === 0) return { dataEnd: 0 };
+    if (this.#trimmed?.offset === offset) return this.#trimmed.part;
+    const part = this.base(offset).then((bytes) => {
+      const { dataEnd, dataPoint, endChain } = decodeBase(bytes, `the base at offset ${offset}`);
+      return { dataEnd, dataPoint, firstPoint: { end: offset, chain: endChain } };
+    });
+    part.catch(() => (this.#trimmed = undefined));
+    this.#trimmed = { offset, part };
+    return part;
+  }
+
+  /** The chain value of the batch that ends at `end`. Undefined if there is none, or a trim has left no trace of it. */
+  async chainAt(end: number): Promise<Chain | undefined> {
+    try {
+      if (end > this.firstOffset) {
+        const [batch] = batchesOf(await this.read(end - 1, 1, end));
+        return batch && batchEnd(batch.header) === end ? batch.header.chain : undefined;
+      }
+    } catch (error) {
+      if (!isTooLate(error)) throw error;
+    }
+    const { dataPoint, firstPoint } = await this.trimmedPart(this.firstOffset);
+    return [dataPoint, firstPoint].find((point) => point?.end === end)?.chain;
   }
 
   expire(): void {

@@ -23,6 +23,7 @@ import {
   tombstoneOffset,
 } from '../../../proto/protective-cursors.js';
 import { cursorsMax, headerBytes } from '../../../proto/limits.js';
+import { isPosition, proofOf } from '../../../proto/position.js';
 import type { WriteHello } from '../../../proto/service.js';
 import type { Producer, ProducerBatch } from '../../log/producers.js';
 import { producerIdOf } from '../../log/producers.js';
@@ -39,6 +40,8 @@ import { cursorBody, machineCursors } from '../../log/cursors.js';
 import type { Trim } from '../../log/trim.js';
 import { trimBody } from '../../log/trim.js';
 import type { Members } from '../members.js';
+import type { HistoryProofs } from './history-proofs.js';
+import { laterEntries } from './history-proofs.js';
 import type { Outbox } from './outbox.js';
 import type { Proposal } from '../proposal.js';
 import type { RaftDriver } from '../raft-driver.js';
@@ -69,6 +72,7 @@ export interface Append extends ProducerBatch {
   readonly bodyChecksum: number;
   readonly body: Buffer;
   readonly expect?: number;
+  readonly expectPosition?: string;
   readonly token?: Buffer;
   readonly stagedAt: readonly NodeId[];
   /** True if a state machine wrote it. A log accepts batches either from machines or from other writers. */
@@ -84,6 +88,8 @@ export type AppendResult =
       readonly end: number;
       /** The log had it already. */
       readonly existing: boolean;
+      /** See proto/position.ts. */
+      readonly proof: string;
     }
   /** The log forbids it: the append is not in the log, and never will be. */
   | { readonly type: 'rejected'; readonly error: LogLogError }
@@ -99,6 +105,7 @@ export class Orderer {
   readonly #clusterClock: ClusterClock;
   readonly #waits: CommitWaits;
   readonly #capacity: Capacity;
+  readonly #proofs: HistoryProofs;
   /** Rejections that wait for a ReadIndex round. */
   #confirming = 0;
   #stalled: string | null = null;
@@ -116,6 +123,7 @@ export class Orderer {
     clusterClock: ClusterClock;
     waits: CommitWaits;
     capacity: Capacity;
+    proofs: HistoryProofs;
   }) {
     this.#name = parts.name;
     this.#driver = parts.driver;
@@ -125,6 +133,7 @@ export class Orderer {
     this.#clusterClock = parts.clusterClock;
     this.#waits = parts.waits;
     this.#capacity = parts.capacity;
+    this.#proofs = parts.proofs;
   }
 
   /** False asks clients to wait for `onRoom`. A node that does not lead rejects appends at once. */
@@ -312,8 +321,13 @@ export class Orderer {
 
   /** Orders an append whose body has been checked, or rejects it. */
   submit(append: Append): void {
-    const problem = this.problem;
-    if (problem !== undefined) {
+    const { expectPosition } = append;
+    if (expectPosition !== undefined && !isPosition(expectPosition)) {
+      const error = new LogLogError('OFFSET_INVALID', 'expect_position is not a position of a log');
+      return append.done({ type: 'rejected', error });
+    }
+    const problem = this.problem ?? (expectPosition && this.#proofs.delayOf(expectPosition));
+    if (problem) {
       append.done({ type: 'failed', error: problem });
       return;
     }
@@ -322,7 +336,7 @@ export class Orderer {
     const verdict = this.#store.tip.decide(append);
     switch (verdict.type) {
       case 'duplicate':
-        this.#acknowledge(append, { ...verdict, existing: true });
+        this.#acknowledgeAgain(append, verdict);
         break;
       case 'skipped':
         this.#reject(append, this.#conflictOf(append) ?? earlierConflictOf(append));
@@ -388,10 +402,11 @@ export class Orderer {
     const sums = { entryCount, bodyChecksum, key, digest };
     const proposal = { kind, producer, epoch, sequence, ...sums };
     const { header } = this.#propose(proposal, append.body, append.stagedAt);
-    this.#acknowledge(append, {
-      offset: header.offset,
-      end: batchEnd(header),
-      existing: false,
+    const { offset, chain } = header;
+    const end = batchEnd(header);
+    this.#waitFor(end, (problem) => {
+      if (problem !== undefined) append.done({ type: 'failed', error: problem });
+      else append.done({ type: 'committed', offset, end, existing: false, proof: proofOf(chain) });
     });
   }
 
@@ -438,28 +453,28 @@ export class Orderer {
     return key === noKey ? undefined : this.#store.tip.keys.problem(this.#clusterClock.nowMs());
   }
 
-  #conflictOf({ kind, isMachine = false, expect, token }: Append): LogLogError | undefined {
+  #conflictOf(append: Append): LogLogError | undefined {
+    const { kind, isMachine = false, expect, expectPosition, token } = append;
     if (kind === 'data' && this.#content === (isMachine ? 'entries' : 'machines'))
       return isMachine ? this.#noMachines() : noEntries(this.#name);
     const { dataEnd, endOffset, token: inForce } = this.#store.tip;
     if (token !== undefined && (inForce === null || !inForce.equals(token))) return wrongToken();
-    if (expect === undefined) return undefined;
-    if (expect < dataEnd) {
-      const reason = `expected no entries after ${expect}, but the last ones end at ${dataEnd}`;
-      return new LogLogError('CONDITION_FAILED', reason, { end: dataEnd });
-    }
+    const stale =
+      expectPosition === undefined ? undefined : this.#proofs.conflictOf(expectPosition);
+    if (stale !== undefined || expect === undefined) return stale;
+    if (expect < dataEnd) return laterEntries(expect, dataEnd);
     if (expect <= endOffset) return undefined;
     const reason = `expected the log to end at ${expect}, but it ends at ${endOffset}`;
     return new LogLogError('CONDITION_AHEAD', reason, { end: endOffset });
   }
 
-  #acknowledge(
-    append: Append,
-    { offset, end, existing }: { offset: number; end: number; existing: boolean },
-  ): void {
+  /** The tables that recognize a retry have no chain values, so the proof is read from the log. */
+  #acknowledgeAgain(append: Append, { offset, end }: { offset: number; end: number }): void {
     this.#waitFor(end, (error) => {
-      if (error === undefined) append.done({ type: 'committed', offset, end, existing });
-      else append.done({ type: 'failed', error });
+      if (error !== undefined) return append.done({ type: 'failed', error });
+      void this.#proofs
+        .proofAt(end)
+        .then((proof) => append.done({ type: 'committed', offset, end, existing: true, proof }));
     });
   }
 
@@ -540,10 +555,11 @@ function wrongToken(): LogLogError {
  * Why a batch was rejected on its first attempt, although it would be accepted now: a condition that can come
  * true later did not hold yet. Batches that followed it are in the log, so it stays out.
  */
-function earlierConflictOf({ token, expect, sequence }: Append): LogLogError {
+function earlierConflictOf({ token, expect, expectPosition, sequence }: Append): LogLogError {
   if (token !== undefined) return wrongToken();
-  if (expect !== undefined) {
-    return new LogLogError('CONDITION_AHEAD', `the log had not reached ${expect} yet`);
+  const expected = expect ?? expectPosition;
+  if (expected !== undefined) {
+    return new LogLogError('CONDITION_AHEAD', `the log had not reached ${expected} yet`);
   }
   const reason = `sequence ${sequence} was skipped: later batches of the producer are in the log`;
   return new LogLogError('SEQUENCE_REUSED', reason);

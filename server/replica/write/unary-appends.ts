@@ -12,7 +12,7 @@ import { keyHashOf } from '../../log/append-keys.js';
 import { frame, offsetsOf } from './entry-framing.js';
 import type { AppendResult, Orderer } from './orderer.js';
 
-const refused: AppendReply = { offset: 0, end: 0, entryOffsets: [], existing: false };
+const refused: AppendReply = { offset: 0, end: 0, entryOffsets: [], existing: false, proof: '' };
 
 interface Framed {
   readonly request: AppendRequest;
@@ -68,7 +68,7 @@ export class UnaryAppends {
       const cancel = (): void => resolve([]);
       signal.addEventListener('abort', cancel);
       for (const [index, { request, body }] of appends.entries()) {
-        const { expect, token, key } = request;
+        const { expect, expectPosition, token, key } = request;
         const { bodyChecksum, digest } = sumsOf(body);
         this.#orderer.submit({
           kind: 'data',
@@ -88,6 +88,7 @@ export class UnaryAppends {
             resolve(results);
           },
           ...(expect !== undefined && { expect }),
+          ...(expectPosition !== undefined && { expectPosition }),
           ...(token !== undefined && { token }),
         });
       }
@@ -125,7 +126,7 @@ function cancelled(): AppendResult {
 
 function replyOf(
   { entries }: AppendRequest,
-  { offset, end, existing }: Extract<AppendResult, { type: 'committed' }>,
+  { offset, end, existing, proof }: Extract<AppendResult, { type: 'committed' }>,
 ): AppendReply {
-  return { offset, end, entryOffsets: offsetsOf(entries, offset), existing };
+  return { offset, end, entryOffsets: offsetsOf(entries, offset), existing, proof };
 }

@@ -192,7 +192,8 @@ export class WriteSession implements UploadStream<WriteBatch> {
     };
     for (const { sequence, answer } of answered) {
       if (answer?.type === 'committed') {
-        acknowledgements.push({ sequence, offset: answer.offset, end: answer.end });
+        const { offset, end, proof } = answer;
+        acknowledgements.push({ sequence, offset, end, proof });
       } else if (answer?.type === 'rejected') {
         acknowledge();
         this.#handlers.onReply({ type: 'rejected', sequence, error: answer.error });

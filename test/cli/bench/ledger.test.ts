@@ -1,6 +1,6 @@
 import t from 'tap';
 import { Ledger, Payload } from '../../../cli/commands/bench/ledger.js';
-import type { Entry } from '../../../index.js';
+import type { StoredEntry as Entry } from '../../../proto/entries.js';
 
 const headBytes = 4;
 

@@ -21,16 +21,18 @@ const calls = {
       token: Buffer.from('token'),
       clusterId: 'cluster-1',
     },
-    reply: { offset: 192, end: 300, entryOffsets: [288, 294], existing: true },
+    reply: { offset: 192, end: 300, entryOffsets: [288, 294], existing: true, proof: 'ab' },
   },
   appendMany: {
     request: { appends: [{ entries: [Buffer.from('first')], key: 'k' }], clusterId: 'cluster-1' },
-    reply: { results: [{ offset: 192, end: 300, entryOffsets: [288], existing: true }] },
+    reply: {
+      results: [{ offset: 192, end: 300, entryOffsets: [288], existing: true, proof: 'ab' }],
+    },
   },
   read: { request: { offset: 2 ** 53 - 1, limit: 2 ** 32 - 1, waitMs: 250 }, reply: page },
   end: {
     request: { linearizable: true, clusterId: 'cluster-1' },
-    reply: { end: 2 ** 53 - 1, dataEnd: 0, lineage: 1 },
+    reply: { end: 2 ** 53 - 1, dataEnd: 0, lineage: 1, position: 'p1' },
   },
   status: { request: { clusterId: 'cluster-1' }, reply: status },
   trim: { request: { before: 17 }, reply: { firstOffset: 12 } },
@@ -220,7 +222,13 @@ t.test('a client generated from the .proto file can append and read errors', asy
   const reply = type('AppendResponse')
     .decode(await append())
     .toJSON();
-  t.strictSame(reply, { offset: '192', end: '300', entryOffsets: ['288', '294'], existing: true });
+  t.strictSame(reply, {
+    offset: '192',
+    end: '300',
+    entryOffsets: ['288', '294'],
+    existing: true,
+    proof: 'ab',
+  });
   t.strictSame(service.requests, [{ entries: [Buffer.from('entry')], expect: 5 }]);
 
   service.failure = conditionFailed;

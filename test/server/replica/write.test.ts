@@ -148,7 +148,7 @@ t.test(
     t.equal(first.welcome?.last, undefined);
     first.send(dataBatch(1, 'one'));
     first.send(dataBatch(2, 'two'));
-    const last = await first.acknowledged(2);
+    const { proof: _proof, ...last } = await first.acknowledged(2);
     const again = write(leader, { producer, session: 1, epoch });
     t.equal(await again.opened(), epoch);
     t.same(again.welcome?.last, last);

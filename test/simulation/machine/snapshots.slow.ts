@@ -201,7 +201,7 @@ t.test('a copy of a state that is replaced meanwhile is not completed', async (t
   });
   const data = Buffer.alloc(0);
   const begin = { kind: 'begin', session, number: 1, data } as const;
-  snapshots.received(begin, { offset: 0, end: 1, time: new Date(0), data });
+  snapshots.received(begin, { offset: 0, end: 1, time: new Date(0), data, position: '' });
   const { lineage } = await clock.run(client.end());
   await clock.run(snapshots.restore(new Scope(clock, 'restoring', {}).signal, lineage));
   await clock.pass(5000);
@@ -236,7 +236,13 @@ t.test('of two copies that begin at the same time, only the first is written', a
   const data = Buffer.alloc(0);
   for (const [index, owner] of [Buffer.alloc(sessionBytes, 1), session].entries()) {
     const begin = { kind: 'begin', session: owner, number: 1, data } as const;
-    snapshots.received(begin, { offset: index, end: index + 1, time: new Date(index), data });
+    snapshots.received(begin, {
+      offset: index,
+      end: index + 1,
+      time: new Date(index),
+      data,
+      position: '',
+    });
   }
   await clock.pass(5000);
   const read = async () => {

@@ -1,0 +1,219 @@
+/** The positions of the log: their form, and their life through retries and retention. Ways back: simulation/positions. */
+import t from 'tap';
+import { formatPosition, isPosition, offsetOfPosition } from '../../proto/position.js';
+import { copyAll } from '../../testing/disaster-recovery.js';
+import { ArchivedCluster, evicting } from '../server/archive/archived-cluster.js';
+import { fc } from '../support/seeds.js';
+import { EventSite } from './event-site.js';
+import { collect } from './helpers.js';
+
+const large = 'x'.repeat(40_000);
+
+t.test(
+  'positions have only digits and lowercase letters, and sort like their offsets',
+  async () => {
+    const part = fc.tuple(fc.maxSafeNat(), fc.stringMatching(/^[0-9a-f]{16}$/));
+    fc.assert(
+      fc.property(fc.string(), part, part, (log, [one, oneProof], [other, otherProof]) => {
+        const a = formatPosition(log, one, oneProof);
+        const b = formatPosition(log, other, otherProof);
+        const order = Math.sign(one - other);
+        const sorts = order === 0 || (a < b === one < other && a.localeCompare(b, 'da') === order);
+        return isPosition(a) && /^[\da-z]{41}$/.test(a) && offsetOfPosition(a) === one && sorts;
+      }),
+    );
+  },
+);
+
+t.test('an entry has one position, whichever call returns it', async (t) => {
+  const { log, run } = bound(await EventSite.start(t, { size: 3 }));
+  const shared = await run(Promise.all([log.append(['a', 'b']), log.append(''), log.append('c')]));
+  t.equal(shared[0].end, shared[2].end, 'the calls share a batch');
+  const keyed = await run(Promise.all(['d', 'e'].map((key) => log.append(key, { key }))));
+  const writer = log.writer({ producer: 'p' });
+  const written = await run(writer.write('f').then(({ durable }) => durable));
+  await run(log.cursor('other').save(0));
+  const entries = await run(collect(log.read()));
+  const positions = entries.map(({ position }) => position);
+  t.same(
+    [...shared, ...keyed, written].map(({ position }) => position),
+    positions.slice(1),
+  );
+  t.same(positions.toSorted(), positions);
+  t.equal((await run(log.append('d', { key: 'd' }))).position, keyed[0]?.position);
+  t.equal((await run(writer.last()))?.position, written.position);
+  t.equal((await run(log.end())).position, written.position);
+  const delivered: unknown[] = [];
+  await run(log.consume('all', { follow: false }, (delivery) => delivered.push(delivery)));
+  for (const values of [entries, delivered])
+    t.same(
+      values.map((value) => JSON.parse(JSON.stringify(value)).position),
+      positions,
+    );
+  t.equal(JSON.parse(JSON.stringify(written)).position, written.position);
+  t.same(Object.keys({ ...entries[0] }), ['offset', 'end', 'time', 'data']);
+});
+
+t.test('from excludes the entry of a position, and to includes it', async (t) => {
+  const site = await EventSite.start(t);
+  await site.run(site.log.append(['a', 'b', 'c', 'd']));
+  const [a, , c, d] = (await site.run(collect(site.log.read()))).map(({ position }) => position);
+  t.same(await site.texts({ from: a, to: c }), ['b', 'c']);
+  t.same(await site.texts({ last: 2, to: c }), ['b', 'c']);
+  t.same(await site.texts({ from: a, to: c, follow: true }), ['b', 'c']);
+  t.same(await site.texts({ from: c, to: a }), []);
+  t.same(await site.texts({ from: d }), []);
+  await t.rejects(site.run(site.log.append('e', { expect: c })), { code: 'CONDITION_FAILED' });
+  await site.run(site.log.fence('token', { expect: d }));
+  await site.run(site.log.append('e', { expect: d }));
+});
+
+t.test('malformed positions are refused', async (t) => {
+  const site = await EventSite.start(t);
+  const { position } = await site.run(site.log.append('a'));
+  const unsafe = `p${'9'.repeat(40)}`;
+  for (const bad of [
+    '',
+    '12',
+    position.slice(0, -1),
+    position.toUpperCase(),
+    `${position}\n`,
+    unsafe,
+  ])
+    for (const call of [
+      (): Promise<unknown> => site.texts({ from: bad }),
+      () => site.texts({ to: bad }),
+      () => site.log.append('b', { expect: bad }),
+      () => site.log.trim(bad),
+      () => site.log.cursor('c').save(bad),
+      () =>
+        site.cluster
+          .node('n1')
+          .service.append(
+            { entries: [Buffer.from('b')], expectPosition: bad },
+            new AbortController().signal,
+          ),
+    ])
+      await t.rejects(Promise.resolve<unknown>(call()), { code: 'OFFSET_INVALID' });
+});
+
+t.test('a number inside an entry or a header fails, and names the next entry', async (t) => {
+  const site = await EventSite.start(t);
+  const first = await site.run(site.log.append(['one', 'two']));
+  const { offset: third } = await site.run(site.log.append('three'));
+  const [one = 0, two = 0] = first.offsets;
+  for (const [from, end] of [
+    [one - 5, one],
+    [one + 2, two],
+    [two + 2, third],
+  ]) {
+    const expected = { code: 'OFFSET_INVALID', end, message: `the next entry is at offset ${end}` };
+    await t.rejects(site.texts({ from }), expected);
+  }
+  await t.rejects(site.consumed('new', { from: one + 2 }), { code: 'OFFSET_INVALID', end: two });
+  t.same(await site.texts({ from: one + 1 }), ['two', 'three']);
+});
+
+t.test('the position of an empty log precedes every entry', async (t) => {
+  const site = await EventSite.start(t);
+  const { position } = await site.run(site.log.end());
+  t.same(await site.texts({ from: position }), []);
+  const follower = site.follow({ from: position });
+  await site.run(site.log.append('a', { expect: position }));
+  await t.rejects(site.run(site.log.append('b', { expect: position })), {
+    code: 'CONDITION_FAILED',
+  });
+  t.same(await site.texts({ from: position }), ['a']);
+  await site.pass(100);
+  t.same(follower.seen, ['a']);
+});
+
+t.test('a position of another log of the cluster is WRONG_CLUSTER', async (t) => {
+  const { log, run } = bound(await EventSite.start(t));
+  await run(log.logs.create('orders'));
+  const orders = log.log('orders');
+  const [own, named] = await run(Promise.all([log.append('a'), orders.append('a')]));
+  for (const [client, { position }] of [
+    [log, named],
+    [orders, own],
+  ] as const) {
+    const wrong = { code: 'WRONG_CLUSTER' };
+    await t.rejects(run(collect(client.read({ from: position }))), wrong);
+    await t.rejects(run(client.trim(position)), wrong);
+    for (const key of [undefined, 'key'])
+      await t.rejects(run(client.append('b', { expect: position, key })), wrong);
+  }
+  await run(orders.append('b', { expect: named.position, key: 'key' }));
+});
+
+/** Fills segments with batches that have no entries, and trims them. */
+async function trimIdle(site: EventSite): Promise<number> {
+  const { end } = await site.run(site.log.end());
+  while ((await site.end()) < end + 2 ** 16) await site.run(site.log.fence('t'.repeat(60)));
+  const { firstOffset } = await site.run(site.log.trim(await site.end()));
+  await site.pass(5000);
+  return firstOffset;
+}
+
+t.test('a position at the start of a trimmed log resumes, and an earlier one fails', async (t) => {
+  const site = await EventSite.start(t);
+  const results = [];
+  for (let i = 0; i < 5; i += 1) results.push(await site.run(site.log.append(i + large)));
+  const { firstOffset } = await site.run(site.log.trim(results[3]?.position ?? ''));
+  await site.pass(5000);
+  const index = results.findIndex(({ end }) => end === firstOffset);
+  t.ok(index > 0);
+  t.equal((await site.texts({ from: results[index]?.position })).length, 4 - index);
+  const earlier = results[index - 1]?.position ?? '';
+  await t.rejects(site.texts({ from: earlier }), { code: 'OFFSET_TRIMMED', firstOffset });
+  await t.rejects(site.consumed('new', { from: earlier }), { code: 'OFFSET_TRIMMED' });
+  t.same(await site.run(site.log.trim(earlier)), { firstOffset });
+});
+
+t.test('the position of the last entry outlives that entry', async (t) => {
+  const site = await EventSite.start(t);
+  const { position: empty } = await site.run(site.log.end());
+  await trimIdle(site);
+  t.same(await site.texts({ from: empty }), []);
+  const { position, end } = await site.run(site.log.append('a', { key: 'a' }));
+  t.ok((await trimIdle(site)) > end);
+  await copyAll(site.cluster);
+  await t.rejects(site.texts({ from: empty }), { code: 'OFFSET_TRIMMED' });
+  t.equal((await site.run(site.log.end())).position, position);
+  t.equal((await site.run(site.log.append('a', { key: 'a' }))).position, position);
+  await site.run(site.log.append('b', { expect: position }));
+  t.same(await site.texts({ from: position }), ['b']);
+  t.same(await site.consumed('new', { from: position }), ['b']);
+});
+
+t.test('a lost position fails although a trim has removed its offset', async (t) => {
+  const site = await EventSite.start(t);
+  const revert = await copyAll(site.cluster);
+  const lost = await site.run(site.log.append('lost', { key: 'lost' }));
+  await revert();
+  t.equal((await site.run(site.log.append('anew', { key: 'anew' }))).end, lost.end);
+  const changed = { code: 'HISTORY_CHANGED' };
+  await t.rejects(site.run(site.log.trim(lost.position)), changed);
+  await trimIdle(site);
+  await t.rejects(site.texts({ from: lost.position }), changed);
+  await t.rejects(site.run(site.log.append('b', { expect: lost.position })), changed);
+});
+
+t.test('a position resumes in the archive', async (t) => {
+  const site = await ArchivedCluster.start(evicting);
+  const { position } = await site.run(site.client.append('first', { key: 'first' }));
+  await site.append(40);
+  await site.pass(15_000);
+  const before = site.store.calls.get;
+  const entries = await site.run(collect(site.client.read({ from: position })));
+  t.same(
+    entries.map(({ offset }) => offset),
+    site.offsets,
+  );
+  t.ok(site.store.calls.get > before);
+  t.equal((await site.run(site.client.append('first', { key: 'first' }))).position, position);
+});
+
+function bound(site: EventSite): Pick<EventSite, 'log' | 'run'> {
+  return { log: site.log, run: (work) => site.run(work) };
+}
