@@ -3,7 +3,7 @@
  * console and the client all derive their answers from `nodeState`.
  * docs/operations/monitoring.md#node-states shows the same table.
  */
-import type { Impairment, NodeStatus } from './node-status.js';
+import type { Impairment, NodeResources, NodeStatus } from './node-status.js';
 
 /**
  * What a node can still do under each condition. Clients avoid a node at once, because that is cheap. Readiness ends only
@@ -54,7 +54,11 @@ export type StateFields = Pick<
 const cpuWaitPercentMax = 50;
 
 /** Describes the lack of CPU time, if the node has waited for it most of the time. */
-export function cpuShortageOf({ resources }: Pick<NodeStatus, 'resources'>): string | undefined {
+export function cpuShortageOf({
+  resources,
+}: {
+  readonly resources?: Pick<NodeResources, 'cpuWaitPercent'> | undefined;
+}): string | undefined {
   const { cpuWaitPercent = 0 } = resources ?? {};
   if (cpuWaitPercent <= cpuWaitPercentMax) return undefined;
   return `the process waits for a CPU ${cpuWaitPercent}% of the time; raise its CPU limit, or reduce the load on its host`;

@@ -36,6 +36,7 @@ export async function startMonitoring(
   const resources = new ResourceMonitor(
     new Volume(directory, volumeBytes, systemClock),
     certificates,
+    logger,
   );
   await resources.refresh();
   resources.exportTo(observer.metrics);

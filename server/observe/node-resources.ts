@@ -2,6 +2,7 @@
 import { expiryOf } from '../../common/certificate-expiry.js';
 import type { Certificates } from '../../common/certificates.js';
 import type { LiveFiles } from '../../common/live-files.js';
+import type { Logger } from '../../common/logger.js';
 import type { Metrics } from '../../common/metrics.js';
 import { systemClock } from '../../common/system.js';
 import type { NodeResources } from '../../proto/node-status.js';
@@ -16,10 +17,12 @@ export class ResourceMonitor {
   readonly #commits = { count: 0, ms: 0 };
   readonly #syncs = { count: 0, ms: 0 };
   readonly #timer = setTimeout(() => void this.refresh(), refreshMs).unref();
+  readonly #logger: Logger;
   readonly #cpuWait = new CpuWait(systemClock);
   #sampled: Partial<NodeResources> = {};
 
-  constructor(volume: Volume, certificates: LiveFiles<Certificates> | undefined) {
+  constructor(volume: Volume, certificates: LiveFiles<Certificates> | undefined, logger: Logger) {
+    this.#logger = logger;
     this.#volume = volume;
     this.#certificates = certificates;
   }
@@ -70,7 +73,7 @@ export class ResourceMonitor {
   }
 
   async refresh(): Promise<void> {
-    this.#cpuWait.percent();
+    this.#cpuWait.review(this.#logger);
     const disk = await this.#volume.space().catch(() => undefined);
     this.#certificates?.refresh();
     const expiry = this.#certificates && expiryOf(this.#certificates.content);

@@ -19,6 +19,19 @@ t.test('the share of waiting covers the last few seconds', async (t) => {
   t.equal(new CpuWait({ monotonicMs: () => 0 }, () => undefined).percent(), undefined);
 });
 
+t.test('a lasting shortage is logged once, and so is its end', async (t) => {
+  const time = { nowMs: 0, waitMs: 0 };
+  const wait = new CpuWait({ monotonicMs: () => time.nowMs }, () => time.waitMs);
+  const lines: string[] = [];
+  const log = (_: object, message: string): void => void lines.push(`${time.nowMs}: ${message}`);
+  for (const percent of [0, 95, 95, 0, 95, 95, 95, 95, 70, 95, 10]) {
+    time.nowMs += 5000;
+    time.waitMs += 50 * percent;
+    wait.review({ info: log, warn: log });
+  }
+  t.same(lines, ['35000: this node lacks CPU time', '55000: this node no longer lacks CPU time']);
+});
+
 t.test('delays are attributed to the CPU only while it is lacking', async (t) => {
   const causes = (cpuWaitPercent: number, kind: string): string[] => {
     const status: StateFields = {
