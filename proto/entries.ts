@@ -104,7 +104,8 @@ class LogEntry implements Entry {
   }
 
   toJSON(): object {
-    return { ...this, position: this.position };
+    const { offset, end, position, time, data } = this;
+    return { offset, end, position, time, data };
   }
 }
 

@@ -28,6 +28,7 @@ export class EntryDelivery implements LogDelivery {
   }
 
   toJSON(): object {
-    return { ...this, position: this.position };
+    const { offset, end, position, time, data, id, attempt, signal } = this;
+    return { offset, end, position, time, data, id, attempt, signal };
   }
 }

@@ -53,6 +53,7 @@ export class AppendedEntries implements Appended {
   }
 
   toJSON(): object {
-    return { ...this, position: this.position };
+    const { offset, end, offsets, existing, position } = this;
+    return { offset, end, offsets, existing, position };
   }
 }

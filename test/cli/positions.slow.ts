@@ -35,6 +35,6 @@ t.test('the commands print positions, and accept them', async (t) => {
     ['OFFSET_INVALID', 'tail', '--from', d.slice(0, -1)],
   ]) {
     const { stdout, stderr } = await shell.run([...args, '--json']);
-    t.match(`${stdout}${stderr}`, code);
+    t.match(String(stdout) + stderr, code);
   }
 });
