@@ -167,9 +167,10 @@ function streamDetails(command: StreamCommand, bytes: Buffer): object {
       return { keys: command.keys.length };
     case 'blank':
       return { chunks: command.chunks.length };
+    case 'delete':
+      return { expect: command.ifMatch };
     case 'batch':
     case 'touch':
-    case 'delete':
     case 'tier':
     case 'revoke':
     default:

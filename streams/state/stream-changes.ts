@@ -104,6 +104,7 @@ function carryOut(step: Step, command: StreamCommand, found: StreamRecord | unde
     case 'touch':
       return { code: 'DONE', stream: touch(step, command, existing(found)) };
     case 'delete':
+      checkEnd(existing(found), command.ifMatch);
       removeStream(step, path, existing(found));
       return { code: 'DONE' };
     default:
@@ -293,6 +294,15 @@ function addData(step: Step, path: string, id: number, tail: number, bytes: Buff
   noteAppend(step, path, id, tail);
 }
 
+export function checkEnd(stream: StreamRecord, ifMatch: string | undefined): void {
+  if (ifMatch === undefined || ifMatch === offsetToken(stream, stream.tail)) return;
+  throw new Rejected(
+    'CONDITION_FAILED',
+    'the stream does not end at the expected offset; read the new data and retry',
+    { stream },
+  );
+}
+
 function append(step: Step, command: AppendCommand, stream: StreamRecord): Reply {
   const { store, timeMs, bytes } = step;
   const { path, contentType = '', closes, producer, ifMatch, sequence, leaseMs, error } = command;
@@ -307,13 +317,7 @@ function append(step: Step, command: AppendCommand, stream: StreamRecord): Reply
       { stream },
     );
   }
-  if (ifMatch !== undefined && ifMatch !== offsetToken(stream, stream.tail)) {
-    throw new Rejected(
-      'CONDITION_FAILED',
-      'the stream does not end at the expected offset; read the new data and retry',
-      { stream },
-    );
-  }
+  checkEnd(stream, ifMatch);
   if (producer !== undefined && isRepeated(store, stream, producer, timeMs)) {
     return repeated(store, stream, producer);
   }

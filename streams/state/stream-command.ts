@@ -99,6 +99,8 @@ export interface TouchCommand {
 export interface DeleteCommand {
   readonly op: 'delete';
   readonly path: string;
+  /** Machine version 8: the offset at which the stream must end. */
+  readonly ifMatch?: string | undefined;
 }
 
 export type StreamCommand = Ticketed &
