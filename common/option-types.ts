@@ -9,6 +9,8 @@ interface OptionType {
   /** Ends the sentence "option X must be …". */
   readonly what: string;
   readonly code?: ErrorCode;
+  /** Set for a condition, which must not be undefined. Ends the sentence "pass …, or omit the option". */
+  readonly insteadOfUndefined?: string;
   accepts(value: unknown): boolean;
 }
 
@@ -80,7 +82,7 @@ const credentialOptions: ReadonlySet<string> = new Set(['secret', 'token', 'toke
 
 /**
  * Throws if `call` has no such option, an option has a wrong value, or one of `required` is missing.
- * Undefined is no value.
+ * Undefined is no value, except for a condition: `{ expect: found?.version }` must not write unconditionally.
  */
 export function checkOptions<Options extends object>(
   call: string,
@@ -103,6 +105,10 @@ export function checkOptions<Options extends object>(
     }
     if (type === optionTypes.text && isTooLong(value))
       throw tooLong(`option ${name} of ${call}`, value, code);
+    if (value === undefined && type.insteadOfUndefined !== undefined) {
+      const message = `option ${name} of ${call} is undefined; pass ${type.insteadOfUndefined}, or omit the option`;
+      throw new LogLogError(code, message);
+    }
     if (value === undefined || type.accepts(value)) continue;
     const got = credentialOptions.has(name) ? `a value of type ${typeof value}` : shown(value);
     const message = `option ${name} of ${call} must be ${type.what}, got ${got}`;
@@ -114,6 +120,13 @@ export function checkOptions<Options extends object>(
     const type: OptionType = types[name];
     throw new LogLogError(type.code ?? code, `${call} needs the option ${name}, ${type.what}`);
   }
+}
+
+/** For a write that has no options, and would ignore a condition. The index that `map` passes to a callback is none. */
+export function checkNoOptions(call: string, options: unknown): void {
+  const [name] = optionTypes.object.accepts(options) ? Object.keys(options as object) : [];
+  if (name !== undefined)
+    throw new LogLogError('INVALID_ARGUMENT', `${call} has no option '${name}'; it takes none`);
 }
 
 /** Far above the limit of every name, address and path. Longer text is neither parsed nor sent. */

@@ -26,7 +26,7 @@ export async function loglogStore({ members, defer }: Target): Promise<EventStor
   const feed = await streams.feed('replayed/');
   return {
     async append(group, order, event, expect) {
-      const options = { expect: expect as string | null | undefined };
+      const options = expect === undefined ? {} : { expect: expect as string | null };
       return (await streams.append(`${group}/${order}`, event, options)).nextOffset;
     },
     async replay() {

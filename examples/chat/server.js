@@ -32,9 +32,10 @@ async function* model(prompt, partial) {
  * @param {AbortSignal} signal
  */
 async function writeReply(streams, { path, prompt }, signal) {
-  if ((await streams.inspect(path))?.closed !== false) return; // complete or expired
+  const stream = await streams.inspect(path);
+  if (stream?.closed !== false) return; // complete or expired
   let partial = '';
-  let expect;
+  let expect = stream.nextOffset;
   for await (const chunk of streams.read(path)) {
     for (const { text } of /** @type {{ text: string }[]} */ (chunk.messages)) partial += text;
     expect = chunk.nextOffset;

@@ -34,6 +34,7 @@ const { ttlMs, keepTtl, expect, by, onCaughtUp, signal }: OptionTypes<KeyOptions
   keepTtl: optionTypes.flag,
   expect: {
     what: 'the version of the key, or null',
+    insteadOfUndefined: 'null if the key must be absent, as in found?.version ?? null',
     accepts: (value) => value === null || (Number.isSafeInteger(value) && Number(value) > 0),
   },
   by: { what: 'a safe integer', accepts: Number.isSafeInteger },
@@ -67,14 +68,6 @@ export function signalIn(
 
 export function wholeTtlMs({ ttlMs = Infinity }: KeyOptions): number | undefined {
   return ttlMs === Infinity ? undefined : Math.ceil(ttlMs);
-}
-
-/** `{ expect: found?.version }` would otherwise overwrite a key that another process has just created. */
-export function expectedVersion(options: KeyOptions): number | null | undefined {
-  if (options.expect !== undefined || !('expect' in options)) return options.expect;
-  throw invalid(
-    'option expect is undefined; pass null if the key must be absent, as in found?.version ?? null, or omit the option',
-  );
 }
 
 export function checkKey(key: unknown, what = 'a key', bytesMin = 1): void {

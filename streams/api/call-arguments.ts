@@ -66,9 +66,13 @@ export interface StreamForkOptions extends StreamLifetime {
   readonly at?: string | undefined;
 }
 
-interface StreamWriteOptions {
-  /** Appends only if the stream ends at this offset. */
-  readonly expect?: string | undefined;
+/** Options of `streams.trim`, `streams.closeStream` and `streams.delete`. */
+export interface StreamCondition {
+  /** Rejects with CONDITION_FAILED unless the stream ends at this offset. */
+  readonly expect?: string;
+}
+
+interface StreamWriteOptions extends StreamCondition {
   /** Closes the stream afterwards. */
   readonly close?: boolean | undefined;
 }
@@ -87,14 +91,14 @@ export interface StreamPipeOptions extends StreamWriteOptions {
 /** Options of `streams.append`. */
 export interface StreamAppendOptions extends Omit<StreamWriteOptions, 'expect'> {
   /** Appends only if the stream ends at this offset. With null, creates the stream, and fails if it exists. */
-  readonly expect?: string | null | undefined;
+  readonly expect?: string | null;
   /** Deduplicates retries. Sequences count from 0 in each epoch, and a higher epoch fences lower ones. */
   readonly producer?: ProducerRequest | undefined;
   /**
    * Appends only if this string sorts after the last sequence of the stream. It corresponds to the header
    * `Stream-Seq`.
    */
-  readonly sequence?: string | undefined;
+  readonly sequence?: string;
 }
 
 /** Options of `streams.read`. */
@@ -253,11 +257,14 @@ export const forkTypes: OptionTypes<StreamForkOptions> = { at: offset, ...lifeti
 /** A stream never ends at `'start'` or `'end'`, so a writer that retries after CONDITION_FAILED would do so forever. */
 const expectedOffset = {
   ...offset,
+  insteadOfUndefined: 'the nextOffset of the stream',
   accepts: (value: unknown) => value !== 'start' && value !== 'end' && offset.accepts(value),
 } as const;
 
+export const conditionTypes: OptionTypes<StreamCondition> = { expect: expectedOffset };
+
 const writeTypes: OptionTypes<StreamWriteOptions> = {
-  expect: expectedOffset,
+  ...conditionTypes,
   close: optionTypes.flag,
 };
 
@@ -272,10 +279,12 @@ export const appendTypes: OptionTypes<StreamAppendOptions> = {
   expect: {
     ...offset,
     what: `${offset.what}, or null for a new stream`,
+    insteadOfUndefined: 'null if the stream must be new, as in info?.nextOffset ?? null',
     accepts: (value) => value === null || expectedOffset.accepts(value),
   },
   sequence: {
     what: `text of at most ${textBytesMax} bytes, such as a number padded with zeros`,
+    insteadOfUndefined: 'text that sorts after the last sequence',
     accepts: (value) =>
       typeof value === 'string' && value.isWellFormed() && Buffer.byteLength(value) <= textBytesMax,
   },

@@ -6,7 +6,7 @@ import type { OnInterrupt } from '../../common/interruptible.js';
 import { interruptible } from '../../common/interruptible.js';
 import { noteDelivery } from '../../common/keep-alive.js';
 import type { OptionTypes } from '../../common/option-types.js';
-import { checkOptions, optionTypes, shown } from '../../common/option-types.js';
+import { checkNoOptions, checkOptions, optionTypes, shown } from '../../common/option-types.js';
 import { canonicalName } from '../../common/stream-names.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { FeedPage, FeedScan } from '../service/feed-reads.js';
@@ -121,7 +121,8 @@ function feedAt<Message>(service: StreamService, prefix: string): Feed<Message> 
   return {
     read: (options = {}) =>
       interruptible((onInterrupt) => entriesOf<Message>(service, prefix, options, onInterrupt)),
-    async remove() {
+    async remove(options?: unknown) {
+      checkNoOptions('remove', options);
       await service.perform('record', { op: 'feed', prefix, exists: false }).catch(throwCallError);
     },
   };

@@ -14,6 +14,7 @@ import { pageBytesMax } from '../state/stream-page.js';
 import { isJson, isOffsetOf, offsetIdAt } from '../state/stream-record.js';
 import { cacheHeaders, isNotModified, prefersGzip } from './caching.js';
 import { catchUpBody, nextPage, pageStart, pieceBytes, rangeOf } from './catch-up-body.js';
+import { checkUnconditional } from './conditions.js';
 import { fetchRequestOf } from './fetch-request.js';
 import { onServerClosing } from './closing-servers.js';
 import type { HttpContext, Permission, StreamAccess } from './http-context.js';
@@ -86,6 +87,7 @@ export async function head(given: ReadRequest): Promise<Answer> {
 
 async function follow(given: ReadRequest, requested: ReadStart): Promise<Answer | undefined> {
   const { context, request, response, query, access } = given;
+  checkUnconditional(request);
   // An EventSource reconnects to its original URL, and sends its position in this header.
   const lastId = header(request, 'last-event-id') || requested;
   const start = typeof lastId === 'string' ? lastId.replace(finalIdSuffix, '') : lastId;

@@ -143,6 +143,19 @@ t.test('any JSON message is printed as one line', async (t) => {
   t.doesNotThrow(() => fc.assert(property, { numRuns: runs(200, 200) }));
 });
 
+t.test('a stale --expect neither deletes nor creates a stream', async (t) => {
+  const append = ['streams', 'append', 'guarded', '--create', 'text/plain'];
+  const [stale = ''] = await shell.lines(...append, 'a');
+  const [tail = ''] = await shell.lines(...append, 'b');
+  const remove = (offset: string) =>
+    shell.run(['streams', 'delete', 'guarded', '--yes', '--expect', offset]);
+  t.match(await remove(stale), { status: 6, stderr: 'CONDITION_FAILED' });
+  t.match(await remove(''), { status: 2 });
+  t.match(await remove(tail), { status: 0 });
+  t.match(await shell.run([...append, '--expect', tail, 'c']), { stderr: 'STREAM_NOT_FOUND' });
+  t.same(await shell.lines('streams', 'list', 'guarded'), []);
+});
+
 t.test('limits are set at creation and shown, and a consumer that is behind is told', async (t) => {
   const create = ['streams', 'append', 'recent', '--create', 'text/plain'];
   const limited = [...create, '--max-bytes', '4', '--max-age', '1d'];
@@ -207,7 +220,7 @@ t.test('tail --feed prints and follows a feed, and never adds one', async (t) =>
     '{"id": 12345678901234567890}',
     '2',
   );
-  await streams.append('carts/1', 'a\u001b\r\nb\n', { expect: null });
+  await streams.append('carts/1', Buffer.from('a\u001b\r\nb\n'), { expect: null });
   const lines = [
     'carts/2\t{"id":12345678901234567890}',
     'carts/2\t2',

@@ -96,7 +96,7 @@ t.test('options are checked by name and value', async (t) => {
     code: 'INVALID_ARGUMENT',
     message: /^addresses must be a string or an array of strings/,
   });
-  await fake.clock.run(client.append('fine', wrong({ expect: undefined })));
+  await fake.clock.run(client.append('fine', wrong({ key: undefined })));
   await fake.clock.run(client.close());
 });
 

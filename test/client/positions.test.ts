@@ -63,9 +63,11 @@ t.test('from excludes the entry of a position, and to includes it', async (t) =>
   t.same(await site.texts({ from: a, to: c, follow: true }), ['b', 'c']);
   t.same(await site.texts({ from: c, to: a }), []);
   t.same(await site.texts({ from: d }), []);
-  await t.rejects(site.run(site.log.append('e', { expect: c })), { code: 'CONDITION_FAILED' });
-  await site.run(site.log.fence('token', { expect: d }));
-  await site.run(site.log.append('e', { expect: d }));
+  await t.rejects(site.run(site.log.append('e', { expect: c ?? '' })), {
+    code: 'CONDITION_FAILED',
+  });
+  await site.run(site.log.fence('token', { expect: d ?? '' }));
+  await site.run(site.log.append('e', { expect: d ?? '' }));
 });
 
 t.test('malformed positions are refused', async (t) => {

@@ -224,7 +224,7 @@ t.test(
         isReleased = true;
       }
     }
-    const expect = (await streams.inspect('t'))?.nextOffset;
+    const expect = (await streams.inspect('t'))?.nextOffset ?? '';
     t.equal(await codeOf(streams.pipe('t', overtaken(), { expect })), 'CONDITION_FAILED');
     await pause(2000);
     t.same([await textOf(streams.read('t')), isReleased], ['abcD', true]);

@@ -21,7 +21,7 @@ t.test(
     await one.create('empty', json);
     t.equal(await codeOf(one.append('empty', [1], isNew)), 'CONDITION_FAILED');
     await one.delete('a');
-    const { nextOffset } = await one.append('a', 'text', { ...isNew, close: true });
+    const { nextOffset } = await one.append('a', Buffer.from('text'), { ...isNew, close: true });
     t.has(await one.inspect('a'), {
       nextOffset,
       closed: true,
@@ -42,7 +42,9 @@ t.test(
     const created = await Promise.all(paths.map((path) => streams.append(path, [path], isNew)));
     const offsets = created.map(({ nextOffset }) => nextOffset);
     t.equal(new Set(offsets.map((offset) => offset.split('_')[0])).size, paths.length);
-    await Promise.all(paths.map((path, i) => streams.append(path, [i], { expect: offsets[i] })));
+    await Promise.all(
+      paths.map((path, i) => streams.append(path, [i], { expect: offsets[i] ?? null })),
+    );
     await streams.delete('s/1');
     t.same(await messagesOf(streams.read('s/2')), ['s/2', 2]);
     t.equal((await all(feed.read())).length, 2 * (paths.length - 1));

@@ -203,7 +203,7 @@ t.test("a client's last append leaves no trace of a deleted stream", async (t) =
     await site.openStreams();
     const remote = await Streams.open(site.cluster.client('remote'), { logger: quiet });
     await remote.create('gone', { content: [0] });
-    await remote.append('gone', [1], { sequence: secrets[0] });
+    await remote.append('gone', [1], { sequence: String(secrets[0]) });
     await (await Streams.open(site.cluster.client('other'), { logger: quiet })).delete('gone');
     await site.erase();
     t.same(site.secretsOnDisks, []);

@@ -165,7 +165,7 @@ class Run {
   async #append(streams: Streams, path: string, length: number, expect?: null): Promise<void> {
     const serial = (this.#serial += 1);
     const text = `${serial} ${'x'.repeat(length)}`;
-    const { nextOffset } = await streams.append(path, [text], { expect });
+    const { nextOffset } = await streams.append(path, [text], expect === null ? { expect } : {});
     const append = { serial, path, text, nextOffset, isEarlier: false };
     this.model.appends.push(append);
     this.model.serials.add(serial);
