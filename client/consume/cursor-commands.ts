@@ -26,10 +26,10 @@ export function skipCommand(cursor: NamedCursor, offset: number): string {
   return cursorCommand('skip', cursor, [], ['--offset', `${offset}`]);
 }
 
-/** Completes a sentence about a cursor that retention has passed. */
+/** Completes a sentence about a cursor that retention has passed. With `--forward`, a late run repeats no entry. */
 export function missedEntries(cursor: NamedCursor, firstOffset: number): string {
   return (
     `has missed entries that were removed, and the log now begins at ${firstOffset}; ` +
-    `to continue without them, run ${cursorCommand('set', cursor, ['start'])}`
+    `to continue without them, run ${cursorCommand('set', cursor, ['start'], ['--forward'])}`
   );
 }

@@ -22,11 +22,16 @@ export async function readConsumers(
     .map((cursor) => ({ lagBytes: 0, oldestWaitMs: 0, ...cursor }));
 }
 
+export interface Destination extends Placement {
+  /** With `expect`, a cursor that is already further stays there. */
+  readonly isForward?: boolean;
+}
+
 /** Moves or creates a cursor, and returns its new offset. With `expect`, it does so only from that position. */
 export async function setCursor(
   context: ReadContext,
   name: string,
-  placement: Placement,
+  placement: Destination,
   expect?: number,
 ): Promise<number> {
   const { cluster, bounds, signal } = context;
@@ -37,6 +42,7 @@ export async function setCursor(
     if (code !== 'OFFSET_INVALID' || end === undefined) throw error;
     return locate(context, { ...placement, from: end }, known);
   });
+  if (placement.isForward && expect !== undefined && position.offset <= expect) return expect;
   await saveCursor(cluster, { name, ...position, ...(expect !== undefined && { expect }) }, signal);
   return position.offset;
 }

@@ -6,9 +6,11 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Test } from 'tap';
 import t from 'tap';
+import { missedEntries } from '../../client/consume/cursor-commands.js';
 import { deferred } from '../../common/call-scope.js';
 import type { Client, LogDelivery } from '../../index.js';
 import { connect, Node } from '../../index.js';
+import { consumerAdvice } from '../../server/replica/space/hold-advice.js';
 import { freePorts, HostProcess, until } from '../support/host-process.js';
 import { ProcessCluster } from '../support/process-cluster.js';
 import { loglogProgram } from '../support/program.js';
@@ -120,6 +122,36 @@ t.test('skip needs the offset while the consumer reports no error', async (t) =>
   t.equal(status, 6);
   await follow(stderr);
   await until('the next entry', () => seen.includes('b'));
+});
+
+t.test('without the offset, skip passes only the failed entry of a stopped consumer', async (t) => {
+  const log = await logWith('stopped', ['bad', 'good']);
+  const fail = (): never => {
+    throw new Error('cannot send');
+  };
+  const worker = await log.consume('c', { backoffMs: 10, onError() {} }, fail);
+  const show = () => shell.json('cursors', 'show', 'c', '--log', 'stopped');
+  await until('a failure', async () => (await show()).failure !== null);
+  await worker.close();
+  const skip = () => shell.run(['cursors', 'skip', 'c', '--log', 'stopped']);
+  t.same([(await skip()).status, (await skip()).status], [0, 6]);
+  t.equal(atob((await show()).next.data), 'good');
+});
+
+t.test('the advised set moves a cursor forward, and never back', async (t) => {
+  const log = await logWith('advised', ['a']);
+  const cursor = log.cursor('c');
+  const [first, second] = [await log.append('b'), await log.append('c')];
+  const advice = consumerAdvice('c', first.end, 'advised');
+  await t.rejects(follow(advice), { message: /has no cursor/ });
+  await cursor.save(0);
+  await follow(advice);
+  t.equal(await cursor.position(), first.end);
+  await cursor.save(second.end);
+  for (const late of [advice, missedEntries({ name: 'c', log: 'advised' }, 0)]) {
+    await follow(late);
+    t.equal(await cursor.position(), second.end);
+  }
 });
 
 t.test('mistakes are refused, and change nothing', async (t) => {

@@ -41,7 +41,7 @@ t.test('after the advised move, the trim succeeds and the consumer repeats nothi
   const before = (offsets[7] ?? 0) + 5;
   await site.run(orders.cursor('mailer').save(position));
   await t.rejects(site.run(orders.trim(before)), {
-    message: `'loglog cursors set mailer ${before} --log orders'`,
+    message: `'loglog cursors set mailer ${before} --forward --log orders'`,
   });
   await site.run(orders[internal].setCursor('mailer', { from: before }, undefined, {}));
   t.ok((await site.run(orders.trim(before))).firstOffset > position);

@@ -9,7 +9,7 @@ import {
   missedEntries,
   skipCommand,
 } from '../../../client/consume/cursor-commands.js';
-import type { ConsumerDetails } from '../../../client/consume/cursor-repair.js';
+import type { ConsumerDetails, Destination } from '../../../client/consume/cursor-repair.js';
 import type { Placement } from '../../../client/consume/new-cursor.js';
 import { internal } from '../../../client/internal.js';
 import { shown } from '../../../common/option-types.js';
@@ -35,8 +35,19 @@ import { withNamedTarget } from '../../shared/suggested-command.js';
 
 type Options = ClusterOptions & JsonOption;
 
+type SetOptions = Options & { readonly since?: Date; readonly forward?: true };
+
+/** A running consumer saves about once per second, so a conditional move rarely loses twice. */
+const advanceAttemptsMax = 10;
+
 /** How much of the next entry `show` prints as text. `--json` has all of it. */
 const previewBytesMax = 200;
+
+interface Move {
+  /** Undefined for a new cursor. */
+  readonly previous: number | undefined;
+  readonly offset: number;
+}
 
 /** The cursor that a command names. */
 class Target {
@@ -85,7 +96,7 @@ class Target {
     });
   }
 
-  set(placement: Placement, expect?: number): Promise<number> {
+  set(placement: Destination, expect?: number): Promise<number> {
     return this.client[internal].setCursor(this.cursor.name, placement, expect, this.limits);
   }
 
@@ -189,8 +200,8 @@ export function skipSubcommand(): Command {
     'loglog cursors skip mailer --offset 4096',
   )
     .description(
-      'Move a cursor past its next entry, which stays in the log. While a consumer is running and reports no ' +
-        'error, the command needs --offset, so that repeating it cannot skip a good entry.',
+      'Move a cursor past its next entry, which stays in the log. Unless the consumer has failed at that ' +
+        'entry, the command needs --offset, so that repeating it cannot skip a good entry.',
     )
     .addOption(
       new Option('--offset <offset>', 'fail unless the next entry is at this offset').argParser(
@@ -219,7 +230,7 @@ async function entryToSkip(
   expected: number | undefined,
 ): Promise<Entry> {
   const { title, cursor } = target;
-  const { firstOffset, holder, failure } = found;
+  const { firstOffset, failure } = found;
   if (firstOffset !== undefined) {
     const message = `${title} ${missedEntries(cursor, firstOffset)}`;
     throw new LogLogError('OFFSET_TRIMMED', message, { firstOffset });
@@ -233,9 +244,9 @@ async function entryToSkip(
     throw refusal(
       `the next entry of ${title} is at ${next.offset}; see ${cursorCommand('show', cursor)}`,
     );
-  if (expected === undefined && holder !== undefined && failure === undefined)
+  if (expected === undefined && failure === undefined)
     throw refusal(
-      `the consumer of ${title} reports no error; if its handler hangs, run ${skipCommand(cursor, next.offset)}`,
+      `the consumer of ${title} reports no error; to skip its next entry anyway, as when its handler hangs, run ${skipCommand(cursor, next.offset)}`,
     );
   return next;
 }
@@ -259,18 +270,38 @@ export function setSubcommand(): Command {
         "a time in any form of 'tail --since', in place of the position",
       ).argParser(parseTime),
     )
-    .action((name: string, position: string | undefined, options: Options & { since?: Date }) => {
+    .option('--forward', 'never move back: leave a cursor that is already further, and create none')
+    .action((name: string, position: string | undefined, options: SetOptions) => {
       const placement = placementOf(position, options.since);
       return withTarget(name, options, async (target) => {
-        const previous = (await target.find())?.offset;
-        const offset = await target.set(placement);
+        const { previous, offset } = await (options.forward ? advance : move)(target, placement);
         const line =
           previous === undefined
             ? `created ${target.title} at ${offset}`
-            : `moved ${target.title} from ${previous} to ${offset}; ${target.undo(previous)}`;
+            : previous === offset
+              ? `${target.title} stays at ${offset}`
+              : `moved ${target.title} from ${previous} to ${offset}; ${target.undo(previous)}`;
         await printResult(options, { name, offset, previous: previous ?? null }, line);
       });
     });
+}
+
+async function move(target: Target, placement: Placement): Promise<Move> {
+  const previous = (await target.find())?.offset;
+  return { previous, offset: await target.set(placement) };
+}
+
+/** Conditional, because the consumer can pass the position between the read and the write. */
+async function advance(target: Target, placement: Placement): Promise<Move> {
+  for (let attempt = 1; ; attempt += 1) {
+    const { offset: previous } = await target.get();
+    try {
+      return { previous, offset: await target.set({ ...placement, isForward: true }, previous) };
+    } catch (error) {
+      if (asLogLogError(error).code !== 'CONDITION_FAILED' || attempt === advanceAttemptsMax)
+        throw error;
+    }
+  }
 }
 
 /** Digits alone are an offset, so a Unix time needs `--since`. */

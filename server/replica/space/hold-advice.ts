@@ -11,7 +11,8 @@ export function logFlags(log: string | undefined): string[] {
 }
 
 export function consumerAdvice(name: string, to: number | 'end', log: string | undefined): string {
-  const move = quotedCommand('cursors set', [name, String(to)], logFlags(log));
+  // The consumer may have passed the offset by the time that the command is run.
+  const move = quotedCommand('cursors set', [name, String(to)], ['--forward', ...logFlags(log)]);
   return `let its consumer catch up, or make it skip the unread entries with ${move}`;
 }
 
