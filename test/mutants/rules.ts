@@ -135,6 +135,7 @@ export const rules = {
   'appends fail separately': 'also when they share a command',
   'trims preserve reduced state': 'or are refused, whichever reducers a gateway has',
   'calls store what they were given': 'in the stream that they began with, or reject it',
+  'no condition is ignored': 'a call or request enforces it, or refuses it',
   'a directory has one writer': 'also across containers, and without the native addon',
   'a call takes effect once across a takeover': 'of a directory, or a failure of its gateway',
   'processes carry on without their owner': 'whether it exits or is killed',

@@ -3,7 +3,7 @@ import t from 'tap';
 import { open } from '../../index.js';
 import type { LogLogError } from '../../proto/errors.js';
 
-const loglog = await open({ temporary: true, authorize: () => true });
+const loglog = await open({ temporary: true, handleSignals: false, authorize: () => true });
 t.teardown(() => loglog.close());
 const { client, streams, keys, locks } = loglog;
 
@@ -57,16 +57,17 @@ const ofOthers: Record<string, Call> = {
 };
 
 /** For the calls whose types have no such parameter. */
-const loose = (call: unknown) => call as (...args: unknown[]) => unknown;
+const loose = (owner: object) =>
+  owner as Record<'save' | 'remove', (...args: unknown[]) => unknown>;
 const nothing = (): void => {};
 const feed = await streams.feed('other/');
 
 const unconditional: Record<string, Call> = {
   create: ({ path }, options) => streams.create(`${path}/new`, options),
   fork: ({ path }, options) => streams.fork(path, `${path}/new`, options),
-  'consumer.save': ({ path }, options) => loose(streams.consumer(path, 'c').save)('end', options),
-  'consumer.remove': ({ path }, options) => loose(streams.consumer(path, 'c').remove)(options),
-  'feed.remove': (_, options) => loose(feed.remove)(options),
+  'consumer.save': ({ path }, options) => loose(streams.consumer(path, 'c')).save('end', options),
+  'consumer.remove': ({ path }, options) => loose(streams.consumer(path, 'c')).remove(options),
+  'feed.remove': (_, options) => loose(feed).remove(options),
   'groups.retry': (_, options) => streams.groups.retry('g', options),
   'groups.discard': ({ path }, options: object) =>
     streams.groups.discard('g', { path, ...options }),
