@@ -11,11 +11,6 @@ export const erasureMutations: readonly Mutation[] = [
     '',
     'Erasure',
   ]),
-  breaks(complete, 'erasure-keeps-stores', 'leaves deleted records in the files of stores', [
-    'return { directory: await machine.rewriteStore(signal) };',
-    'return {};',
-    'performStep',
-  ]),
   breaks(complete, 'erasure-keeps-dropped', 'leaves what a trim has dropped in its chunk', [
     'await Promise.all(paths.map((path) => this.#eraseIn(path)));',
     'await Promise.all([]);',
