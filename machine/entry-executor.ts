@@ -38,6 +38,8 @@ export interface ExecutorParts<Result, State> {
   readonly client: Client;
   readonly codec: CommandCodec;
   readonly session: Buffer;
+  /** As `storedIdOf` returns it. */
+  readonly logId: string;
   readonly store: StateStore<State>;
   readonly provenance: Provenance;
   readonly barrier: Barrier;
@@ -161,8 +163,8 @@ export class EntryExecutor<Result, State> {
     }
   }
 
-  #argumentOf({ data }: Sent, entry: Entry): BuiltInCommand<State> {
-    const { builtIn, store } = this.#parts;
+  #argumentOf({ data, session }: Sent, entry: Entry): BuiltInCommand<State> {
+    const { builtIn, store, logId } = this.#parts;
     const { offset } = entry;
     // Copy the bytes: `apply` may keep or modify them, and `data` shares its buffer with other entries.
     const command = builtIn?.borrowsCommands ? data : ownedCopy(data);
@@ -170,7 +172,7 @@ export class EntryExecutor<Result, State> {
     const { version, term } = this;
     return builtIn === undefined
       ? { command, time, offset, version, store: store.state }
-      : { command, time, offset, version, store: store.state, term };
+      : { command, time, offset, version, store: store.state, term, logId, session };
   }
 
   #commitCommand(entry: Entry): Promise<void> | undefined {

@@ -169,6 +169,7 @@ function streamDetails(command: StreamCommand, bytes: Buffer): object {
       return { chunks: command.chunks.length };
     case 'delete':
       return { expect: command.ifMatch };
+    case 'backfill':
     case 'batch':
     case 'touch':
     case 'tier':
@@ -180,7 +181,7 @@ function streamDetails(command: StreamCommand, bytes: Buffer): object {
 
 /** JSON messages are shown as an array, as a reader receives them. */
 function streamData(command: StreamCommand, bytes: Buffer): Buffer {
-  if (command.op === 'pack' || command.op === 'work') return noData;
+  if (command.op === 'pack' || command.op === 'work' || command.op === 'backfill') return noData;
   const hasMessages = 'contentType' in command && isJson(command.contentType ?? '');
   return hasMessages && bytes.length > 0 ? asArray(bytes) : bytes;
 }

@@ -198,7 +198,9 @@ function follow(
     for (;;) {
       const { done, value } = await chunks.next().catch(async (error: unknown) => {
         const { code } = asLogLogError(error);
-        if (['OFFSET_TRIMMED', 'HISTORY_CHANGED', 'STREAM_NOT_FOUND'].includes(code)) {
+        if (
+          ['OFFSET_TRIMMED', 'HISTORY_CHANGED', 'WRONG_CLUSTER', 'STREAM_NOT_FOUND'].includes(code)
+        ) {
           const message = `${path}: the reply is incomplete, because it was replaced or deleted`;
           throw new LogLogError('STREAM_CLOSED', message, { cause: error });
         }

@@ -43,18 +43,12 @@ async function follow(feed, pool) {
   const { rows } = await pool.query("SELECT position FROM projections WHERE name = 'orders'");
   let from = rows[0].position;
   const signal = AbortSignal.timeout(10_000);
-  try {
-    for await (const entry of feed.read({ from, follow: true, signal })) {
-      const queries = entry.messages.map((event) => queryFor(entry, event));
-      if (!(await move(pool, from, entry.position, queries))) return false;
-      from = entry.position;
-    }
-    return true;
-  } catch (error) {
-    if (!hasCode(error, 'HISTORY_CHANGED')) throw error;
-    // A restore has lost events that the table reflects, so build it again.
-    return move(pool, from, 'start', [{ text: 'DELETE FROM orders' }]);
+  for await (const entry of feed.read({ from, follow: true, signal })) {
+    const queries = entry.messages.map((event) => queryFor(entry, event));
+    if (!(await move(pool, from, entry.position, queries))) return false;
+    from = entry.position;
   }
+  return true;
 }
 
 /**

@@ -19,6 +19,7 @@ import {
 } from '../state/stream-limits.js';
 import type { ProducerRequest, StreamError } from '../state/stream-record.js';
 import { streamAppends } from '../../proto/buffer-owners.js';
+import { offsetPattern } from '../state/stream-record.js';
 
 /** Text or bytes as in a request body, or an object to encode as JSON. In JSON, an array is a batch of messages. */
 export type StreamContent = string | Uint8Array | object;
@@ -154,6 +155,8 @@ export interface StreamAppended extends StreamPosition {
 export interface StreamChunk<Message = unknown> extends StreamPosition {
   /** The offset at which the chunk starts. `read` sets it only with the option `last`. */
   readonly offset?: string;
+  /** With `perAppend`, when the leader ordered the append. Undefined if a release before 0.14.0 has stored it. */
+  readonly time?: Date | undefined;
   /**
    * The bytes of the chunk. In a text stream, they are whole UTF-8 characters. In a JSON stream, they are a JSON
    * array.
@@ -203,11 +206,12 @@ const isName = (value: unknown): boolean =>
   value.isWellFormed() &&
   Buffer.byteLength(value) <= nameBytesMax;
 
+const offsetOrBound = new RegExp(`^(-1|now|start|end|${offsetPattern})$`);
+
 const offset = {
   what: 'a stream offset, such as a nextOffset',
   code: 'OFFSET_INVALID',
-  accepts: (value: unknown) =>
-    typeof value === 'string' && /^(-1|now|start|end|\d{16}_\d{16})$/.test(value),
+  accepts: (value: unknown) => typeof value === 'string' && offsetOrBound.test(value),
 } as const;
 
 const leaseMsMin = 100;

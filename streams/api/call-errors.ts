@@ -11,6 +11,7 @@ export function callError(error: unknown, path?: string): unknown {
   return new LogLogError(
     errorCodeOf(reply.code),
     path === undefined ? message : `${path}: ${message}`,
+    reply.position === undefined ? {} : { position: reply.position },
   );
 }
 

@@ -9,7 +9,7 @@ import type { OptionTypes } from '../../common/option-types.js';
 import { checkNoOptions, checkOptions, optionTypes, shown } from '../../common/option-types.js';
 import { canonicalName } from '../../common/stream-names.js';
 import { LogLogError } from '../../proto/errors.js';
-import type { FeedPage, FeedScan } from '../service/feed-reads.js';
+import type { FeedPage, FeedRange, FeedScan } from '../service/feed-reads.js';
 import type { StreamService } from '../service/stream-service.js';
 import { shuttingDown } from '../service/watchers.js';
 import type { StoredEntry } from '../state/feed-entries.js';
@@ -51,7 +51,7 @@ export interface FeedEntry<Message = unknown> extends StreamPosition {
   readonly path: string;
   /** An opaque string that sorts in the order of the feed. Pass it as `from` to resume after this append. */
   readonly position: string;
-  /** When the leader ordered the append. One from before the feed has the time at which the feed was added. */
+  /** When the leader ordered the append. It is later for one that a release before 0.14.0 has stored before the feed existed. */
   readonly time: Date;
   /** The bytes of the append. In a JSON stream, they are a JSON array. */
   readonly data: Buffer;
@@ -61,7 +61,10 @@ export interface FeedEntry<Message = unknown> extends StreamPosition {
 
 /** The appends of all streams under a prefix, in commit order. */
 export interface Feed<Message = unknown> {
-  /** Reads everything that was acknowledged before the loop starts, except what has been deleted, trimmed or has expired. */
+  /**
+   * Reads everything that was acknowledged before the loop starts, except streams that have been deleted or have expired. It
+   * fails with OFFSET_TRIMMED at an append that was trimmed since the first of the reads that `from` continues.
+   */
   read(options?: FeedReadOptions): AsyncGenerator<FeedEntry<Message>, void>;
   /** Removes the feed and its index permanently, which invalidates its positions. The streams remain. */
   remove(): Promise<void>;
@@ -149,15 +152,16 @@ async function* entriesOf<Message>(
     const range = await untilAborted(locate(service, prefix, options, ended.signal), ended.signal);
     const to = follow && options.to === undefined ? undefined : range.to;
     let left = options.limit ?? Infinity;
-    const pageAfter = (after: string): Promise<FeedPage> => {
-      const request = { prefix, after, to, limit: Math.min(left, Number.MAX_SAFE_INTEGER) };
+    const pageAfter = (after: string, skipsTrimmed = false): Promise<FeedPage> => {
+      const limit = Math.min(left, Number.MAX_SAFE_INTEGER);
+      const request = { prefix, after, to, limit, skipsTrimmed };
       const read = async (): Promise<FeedPage> => {
         if (ended.signal.aborted) throw new LogLogError('CANCELLED', 'the read has ended');
         return service.perform('feedPage', request, ended.signal);
       };
       return untilAborted(follow ? throughOutages(service, read) : read(), ended.signal);
     };
-    for (let next = pageAfter(range.from); ;) {
+    for (let next = pageAfter(range.from, (options.from ?? 'start') === 'start'); ;) {
       const page: FeedPage = await next;
       const entries = entriesIn(page.bytes);
       left -= entries.length;
@@ -169,7 +173,7 @@ async function* entriesOf<Message>(
       const positions = new FeedPositions(page.feed, page.lineages);
       for (const entry of entries) {
         if (ended.signal.aborted) throw reasonOf(ended.signal);
-        yield entryOf<Message>(entry, positions);
+        yield entryOf<Message>(entry, positions, page.horizon);
       }
       if (isDone) return;
       if (page.isLast) next = pageAfter(page.next);
@@ -190,10 +194,14 @@ async function locate(
   prefix: string,
   { from = 'start', to = 'end', since, last }: FeedReadOptions,
   signal: AbortSignal,
-): Promise<{ from: string; to: string }> {
+): Promise<FeedRange> {
   const sinceMs = since === undefined ? undefined : timeOf(since, service.clock.wallMs());
   await service.order.afterWrites('');
-  const range = await service.perform('locateFeed', { prefix, from, to, sinceMs });
+  let range: FeedRange | undefined;
+  while (range === undefined) {
+    if (signal.aborted) throw reasonOf(signal);
+    ({ range } = await service.perform('locateFeed', { prefix, from, to, sinceMs }));
+  }
   if (last === undefined || last === Infinity) return range;
   let scan: FeedScan = { position: range.to, left: last };
   while (scan.left > 0 && !signal.aborted) {
@@ -203,15 +211,19 @@ async function locate(
   return { from: scan.position, to: range.to };
 }
 
-function entryOf<Message>(entry: StoredEntry, positions: FeedPositions): FeedEntry<Message> {
-  const { command, timeMs, offsetId, end, isJson, page, dataAt, nextAt } = entry;
+function entryOf<Message>(
+  entry: StoredEntry,
+  positions: FeedPositions,
+  horizon: number,
+): FeedEntry<Message> {
+  const { command, timeMs, offsetId, end, check, isJson, page, dataAt, nextAt } = entry;
   const [path, bytes] = [pathOf(entry), page.subarray(dataAt, nextAt)];
   const data = isJson ? asArray(bytes) : Buffer.from(bytes);
   return {
     path,
-    position: positions.format(command === 0 ? { path, end } : entry),
+    position: positions.format(command === 0 ? { path, end } : entry, horizon),
     time: new Date(timeMs),
-    nextOffset: offsetToken({ id: offsetId }, end),
+    nextOffset: offsetToken({ id: offsetId }, { position: end, check }),
     data,
     messages: isJson ? (JSON.parse(data.toString()) as Message[]) : [],
   };

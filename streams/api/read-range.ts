@@ -2,7 +2,9 @@
 import { findLast, startOfRange } from '../service/last-appends.js';
 import type { ResolvedOffset, StreamPage } from '../service/read-operations.js';
 import type { StreamService } from '../service/stream-service.js';
-import { pageBytesMax, trimmed } from '../state/stream-page.js';
+import type { ListedAppend } from '../state/stream-offsets.js';
+import { trimmed } from '../state/stream-offsets.js';
+import { pageBytesMax } from '../state/stream-page.js';
 import type { StreamReadOptions } from './call-arguments.js';
 import { protocolOffset } from './call-arguments.js';
 
@@ -70,12 +72,13 @@ export function pageBefore(page: Page, end: RangeEnd): Page {
   if (length <= 0) throw trimmed(page.stream, end.offset);
   const shortened = { ...page, ...end, bytes: page.bytes.subarray(0, length) };
   if (page.appends === undefined) return shortened;
-  const appends: (readonly [length: number, offset: string])[] = [];
+  const appends: ListedAppend[] = [];
   let left = length;
   for (const append of page.appends) {
-    if (append[0] >= left) break;
-    appends.push(append);
-    left -= append[0];
+    const [appendLength, , timeMs] = append;
+    appends.push(appendLength < left ? append : [left, end.offset, timeMs]);
+    left -= appendLength;
+    if (left <= 0) break;
   }
-  return { ...shortened, appends: [...appends, [left, end.offset]] };
+  return { ...shortened, appends };
 }

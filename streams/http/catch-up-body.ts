@@ -80,7 +80,7 @@ function pageBody({ contentType }: StreamRecord, bytes: Buffer): Buffer {
 export async function* piecesOf(
   service: StreamService,
   path: string,
-  { stream, from, position: to, bytes }: CatchUp,
+  { stream, from, position: to, offset, bytes }: CatchUp,
 ): AsyncGenerator<Buffer, void> {
   const isArray = isJson(stream.contentType);
   const end = isArray ? to - 1 : to;
@@ -94,6 +94,7 @@ export async function* piecesOf(
         path,
         id: offsetIdAt(stream, to),
         tail: to,
+        seen: offset,
         from: at,
         to: Math.min(at + pieceBytes, end),
       };

@@ -11,7 +11,7 @@ import type {
   StreamPage,
 } from '../service/read-operations.js';
 import { pageBytesMax } from '../state/stream-page.js';
-import { isJson, isOffsetOf, offsetIdAt } from '../state/stream-record.js';
+import { isJson, isOffsetOf } from '../state/stream-record.js';
 import { cacheHeaders, isNotModified, prefersGzip } from './caching.js';
 import { catchUpBody, nextPage, pageStart, pieceBytes, rangeOf } from './catch-up-body.js';
 import { checkUnconditional } from './conditions.js';
@@ -248,7 +248,7 @@ function dataAnswer(
   end: ResolvedOffset,
   { from, body, isUpToDate, isReusable, isGzip }: Content,
 ): Answer {
-  const { stream, position: to } = end;
+  const { stream } = end;
   const position = rangeHeaders(end, isUpToDate);
   const content = {
     'content-type': stream.contentType,
@@ -257,7 +257,7 @@ function dataAnswer(
   if (offset === 'now') return { status: 200, headers: { ...position, ...content }, body };
   // A 304 cannot remove a header from the cached response, so the ETag covers Stream-Up-To-Date too.
   const state = !isUpToDate ? ':partial' : stream.isClosed ? ':closed' : '';
-  const etag = `"${offsetIdAt(stream, to)}:${from}:${to}${state}${isGzip ? ':gzip' : ''}"`;
+  const etag = `"${from}:${end.offset}${state}${isGzip ? ':gzip' : ''}"`;
   const caching = cacheHeaders(permission, stream, isReusable && isOffsetOf(stream, offset));
   const headers = { ...position, ...caching, etag };
   if (isNotModified(request, etag)) return { status: 304, headers };

@@ -1,6 +1,6 @@
 /** Which commands of the streams are accepted when disk space is short. All others are admitted against free space. */
 import type { KeyValues } from '../../machine/store/key-values.js';
-import { consumerPosition } from '../state/consumers.js';
+import { consumerPoint } from '../state/consumers.js';
 import { groupNamed } from '../state/groups.js';
 import type { AnyCommand, AppendCommand } from '../state/stream-command.js';
 
@@ -34,7 +34,7 @@ export function freesSpace(command: AnyCommand, bytes: Buffer, store: KeyValues)
     case 'consumer':
       return (
         command.position === undefined ||
-        consumerPosition(store, command.id, command.name) !== undefined
+        consumerPoint(store, command.id, command.name) !== undefined
       );
     // Every worker creates its group when it starts.
     case 'group':

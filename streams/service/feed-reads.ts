@@ -1,26 +1,21 @@
 /** Operations that read a feed. Each does a bounded part, and a read may continue on any replica. */
+import { sleep } from '../../common/call-scope.js';
 import { streamPages } from '../../proto/buffer-owners.js';
-import type { Chunk, StreamData } from '../state/chunks.js';
-import { chunksBetween } from '../state/chunks.js';
+import { LogLogError } from '../../proto/errors.js';
 import { ColdData } from '../state/extents.js';
-import type { NewEntry, StoredEntry } from '../state/feed-entries.js';
-import { encodeEntries, entryHeadBytes } from '../state/feed-entries.js';
-import type { Place } from '../state/feed-positions.js';
-import { FeedPositions, feedStart, isAfter } from '../state/feed-positions.js';
-import type { Visit, Walk } from '../state/feed-walks.js';
-import {
-  feedEnd,
-  placeSince,
-  skipsLaterAppend,
-  walkBackward,
-  walkForward,
-} from '../state/feed-walks.js';
+import type { StoredEntry } from '../state/feed-entries.js';
+import { encodeEntries, headBytesWith } from '../state/feed-entries.js';
+import { lastTrimOf } from '../state/feed-gaps.js';
+import { feedStart, isAfter, readPosition } from '../state/feed-positions.js';
+import type { Visit } from '../state/feed-walks.js';
+import { feedEnd, placeSince, walkBackward, walkForward } from '../state/feed-walks.js';
 import type { Feed } from '../state/feeds.js';
 import { feedChange, feedOf } from '../state/feeds.js';
 import type { Lineages } from '../state/lineages.js';
-import { activeLineagesIn, idAt } from '../state/lineages.js';
-import { hasCode, Rejected } from '../state/rejected.js';
+import { hasCode } from '../state/rejected.js';
 import { pageBytesMax } from '../state/stream-page.js';
+import { backfill } from './feed-backfills.js';
+import { FeedView } from './feed-view.js';
 import type { Gateway } from './gateway.js';
 
 /** How long a page waits for an append. It is below the timeout of a forwarded call. */
@@ -49,18 +44,48 @@ export interface FeedRangeRequest extends AtFeed {
   readonly sinceMs?: number | undefined;
 }
 
-/** Turns the bounds of a read into positions. The end is after everything that was acknowledged before the call. */
+export interface FeedRange {
+  readonly from: string;
+  readonly to: string;
+}
+
+/**
+ * Turns the bounds of a read into positions. The end is after everything that was acknowledged before the call. The result has
+ * no range if the appends from before the feed are still being indexed, and the call must then be repeated.
+ */
 export async function locateFeed(
   gateway: Gateway,
   { prefix, from, to, sinceMs }: FeedRangeRequest,
-): Promise<{ from: string; to: string }> {
+): Promise<{ range?: FeedRange }> {
   await gateway.barrier();
+  if (!(await isIndexed(gateway, prefix))) return {};
   await gateway.sweepIfDue();
   const view = new FeedView(gateway, prefix, gateway.parts.cold.cached);
-  const placeOf = (bound: string): Place =>
-    bound === 'start' ? feedStart : bound === 'end' ? feedEnd(view) : view.savedPlaceOf(bound);
-  const start = sinceMs === undefined ? placeOf(from) : placeSince(view, sinceMs);
-  return { from: view.positions.format(start), to: view.positions.format(placeOf(to)) };
+  const positionOf = (bound: string): string => {
+    if (bound === 'start' || bound === 'end')
+      return view.positions.format(bound === 'start' ? feedStart : feedEnd(view));
+    view.placeOf(bound);
+    return bound;
+  };
+  const start =
+    sinceMs === undefined ? positionOf(from) : view.positions.format(placeSince(view, sinceMs));
+  return { range: { from: start, to: positionOf(to) } };
+}
+
+/** Waits a while for the backfill of a new feed. */
+async function isIndexed(gateway: Gateway, prefix: string): Promise<boolean> {
+  const feed = feedOf(gateway.store, prefix);
+  if (feed?.indexedTo === undefined) return true;
+  const waited = new AbortController();
+  try {
+    await Promise.race([
+      backfill(gateway, feed),
+      sleep(gateway.parts.clock, waitMs, waited.signal),
+    ]);
+  } finally {
+    waited.abort(new LogLogError('CANCELLED', 'the wait has ended'));
+  }
+  return feedOf(gateway.store, prefix)?.indexedTo === undefined;
 }
 
 export interface FeedScan {
@@ -90,6 +115,8 @@ export interface FeedPageRequest extends AtFeed {
   readonly to?: string | undefined;
   /** The most appends. */
   readonly limit: number;
+  /** The read begins with this page, and skips what has been trimmed so far. Otherwise `after` has its horizon. */
+  readonly skipsTrimmed?: boolean;
   /** Asks not to wait. */
   readonly isPoll?: boolean;
 }
@@ -100,6 +127,7 @@ export interface FeedPage {
   /** What the reader computes their positions from. */
   readonly feed: Feed;
   readonly lineages: Lineages;
+  readonly horizon: number;
   /** Where the next page begins. */
   readonly next: string;
   /** True if nothing follows before `to`, or before the end of the feed. */
@@ -114,11 +142,11 @@ export async function feedPage(
   const { clock, watchers, machine } = gateway.parts;
   const { prefix, to, isPoll = false } = request;
   const endMs = clock.monotonicMs() + waitMs;
-  for (let { after } = request; ;) {
+  for (let next = request; ;) {
     const { applied } = machine;
-    const page = await onFeed(gateway, prefix, (view) => readPage(view, { ...request, after }));
+    const page = await onFeed(gateway, prefix, (view) => readPage(view, next));
     if (page.bytes.length > 0 || !page.isLast || to !== undefined || signal?.aborted) return page;
-    after = page.next;
+    next = { ...request, after: page.next, skipsTrimmed: false };
     const leftMs = endMs - clock.monotonicMs();
     if (leftMs <= 0 || isPoll) return gateway.checkConnected().then(() => page);
     // A command that was applied since the read would not wake a new watcher.
@@ -129,12 +157,22 @@ export async function feedPage(
 function readPage(view: FeedView, request: FeedPageRequest): FeedPage {
   let last = view.placeOf(request.after);
   const end = request.to === undefined ? undefined : view.placeOf(request.to);
+  const { store, feed, lineages, positions } = view;
+  const horizon = request.skipsTrimmed
+    ? lastTrimOf(store, feed)
+    : readPosition(request.after).horizon;
   const runs = new Runs();
   let [left, isPastEnd] = [request.limit, false];
-  const isExhausted = stepThrough(walkForward(view, last), ({ place, entry }) => {
+  const isExhausted = stepThrough(walkForward(view, last), ({ place, entry, trim = 0 }) => {
+    // A gap may begin anywhere after the previous visit.
+    if (trim > horizon && (end === undefined || isAfter(end, last))) {
+      if (runs.bytes > 0) return false;
+      throw view.gapAfter(last);
+    }
     if (end !== undefined && isAfter(place, end)) return !(isPastEnd = true);
     if (entry !== undefined) {
-      if (runs.bytes > 0 && runs.bytes + entryHeadBytes + entry.length > pageBytesMax) return false;
+      const bytes = runs.bytes + headBytesWith(entry.check) + entry.length;
+      if (runs.bytes > 0 && bytes > pageBytesMax) return false;
       if ('data' in entry) runs.addBytes(encodeEntries([{ ...entry, data: view.dataOf(entry) }]));
       else runs.add(entry);
       left -= 1;
@@ -142,9 +180,8 @@ function readPage(view: FeedView, request: FeedPageRequest): FeedPage {
     last = place;
     return left > 0;
   });
-  const { feed, lineages, positions } = view;
-  const isLast = isExhausted || isPastEnd;
-  return { bytes: runs.joined(), feed, lineages, next: positions.format(last), isLast };
+  const next = positions.format(last, horizon);
+  return { bytes: runs.joined(), feed, lineages, horizon, next, isLast: isExhausted || isPastEnd };
 }
 
 /** Collects ranges of buffers. Consecutive entries of one page are copied together. */
@@ -192,6 +229,13 @@ function stepThrough<Item extends Visit>(
   }
 }
 
+const mayBeBehind = [
+  'HISTORY_CHANGED',
+  'WRONG_CLUSTER',
+  'STREAM_NOT_FOUND',
+  'UNAVAILABLE',
+] as const;
+
 /** This replica may be behind the one that the read started on. */
 async function onFeed<Result>(
   gateway: Gateway,
@@ -203,73 +247,8 @@ async function onFeed<Result>(
   try {
     return await read();
   } catch (error) {
-    if (!hasCode(error, 'HISTORY_CHANGED') && !hasCode(error, 'STREAM_NOT_FOUND')) throw error;
+    if (!mayBeBehind.some((code) => hasCode(error, code))) throw error;
     await gateway.barrier();
     return read();
   }
-}
-
-/** A feed as this replica has it now. It is valid until the store changes. */
-class FeedView implements Walk {
-  readonly store: Walk['store'];
-  readonly data: StreamData;
-  readonly feed: Feed;
-  readonly lineages: Lineages;
-  readonly positions: FeedPositions;
-  /** The id of the next command that this replica applies is at least this. */
-  readonly #nextId: number;
-  /** The chunk that each stream was last read from. */
-  readonly #chunks = new Map<number, Chunk>();
-
-  constructor({ store, parts }: Gateway, prefix: string, data: StreamData) {
-    const feed = feedOf(store, prefix);
-    if (feed === undefined) throw noFeed(prefix);
-    const lineages = activeLineagesIn(store);
-    this.store = store;
-    this.data = data;
-    this.feed = feed;
-    this.lineages = lineages;
-    this.positions = new FeedPositions(feed, lineages);
-    this.#nextId = idAt(lineages, parts.machine.applied);
-  }
-
-  placeOf(position: string): Place {
-    const place = this.positions.parse(position);
-    if (place !== undefined && ('path' in place || place.command < this.#nextId)) return place;
-    throw this.#lostPosition();
-  }
-
-  /** For a position that the caller has supplied, which may be older than a reversion of the data directories. */
-  savedPlaceOf(position: string): Place {
-    const place = this.placeOf(position);
-    if ('command' in place && skipsLaterAppend(this, place)) throw this.#lostPosition();
-    return place;
-  }
-
-  #lostPosition(): Rejected {
-    return new Rejected(
-      'HISTORY_CHANGED',
-      `the feed of '${this.feed.prefix}' lacks this position: a restore or recovery has lost it, or it belongs to another or a removed feed; discard what was derived from the feed, and read again from 'start'`,
-    );
-  }
-
-  dataOf({ stream, end, length }: NewEntry): Buffer {
-    const from = end - length;
-    const known = this.#chunks.get(stream);
-    const isKnown = known !== undefined && known.start <= from && known.end >= end;
-    const pieces = (isKnown ? [known] : [...chunksBetween(this.data, stream, from, end)]).map(
-      (chunk) => {
-        this.#chunks.set(stream, chunk);
-        return chunk.bytes.subarray(Math.max(0, from - chunk.start), end - chunk.start);
-      },
-    );
-    return Buffer.concat(pieces);
-  }
-}
-
-function noFeed(prefix: string): Rejected {
-  return new Rejected(
-    'STREAM_NOT_FOUND',
-    `'${prefix}' has no feed; if it was removed, or is newer than a restored backup, add it again with streams.feed`,
-  );
 }

@@ -69,7 +69,7 @@ export class Followers {
     });
     const release = this.renewals.hold(path, start.stream);
     const [previous = ''] = start.offset.split('_');
-    let { stream, position, isAtStart } = start;
+    let { stream, position, offset, isAtStart } = start;
     let leave: (() => void) | undefined;
     const stop = (): void => {
       leave?.();
@@ -86,18 +86,29 @@ export class Followers {
         const id = offsetIdAt(stream, tail);
         // A linearizable read cannot use an operation that began before it.
         const kind = mode === 'last' ? (this.#lastUnshared += 1) : mode;
-        const key = `${kind} ${id} ${tail} ${isClosed} ${position} ${previous} ${bytesMax} ${firstBytesMax} ${perAppend} ${isAtStart} ${path}`;
+        const key = `${kind} ${id} ${tail} ${isClosed} ${offset} ${previous} ${bytesMax} ${firstBytesMax} ${perAppend} ${isAtStart} ${path}`;
         const waiter: Waiter = deferred();
         leave = this.#join(
           key,
-          { path, id, tail, from: position, previous, bytesMax, mode, isAtStart, ...options },
+          {
+            path,
+            id,
+            tail,
+            from: position,
+            seen: offset,
+            previous,
+            bytesMax,
+            mode,
+            isAtStart,
+            ...options,
+          },
           waiter,
         );
         page = await waiter.promise;
         leave = undefined;
       }
       if (this.#isClosed) throw shuttingDown();
-      if (page !== undefined) ({ stream, position } = page);
+      if (page !== undefined) ({ stream, position, offset } = page);
       isAtStart = undefined;
       return page;
     };

@@ -1,10 +1,11 @@
 /** Operations that read the consumer groups of one log. */
 import type { GroupLag } from '../../common/group-lag.js';
 import type { KeyValues } from '../../machine/store/key-values.js';
+import { rawOf } from '../../machine/store/key-values.js';
 import type { StreamData } from '../state/chunks.js';
 import { letterData } from '../state/dead-letters.js';
 import { ColdData } from '../state/extents.js';
-import type { WorkItem, Queue } from '../state/work-items.js';
+import type { Letter, WorkItem, Queue } from '../state/work-items.js';
 import { itemAt, itemPrefix, headOf, queuePrefix, tallyOf } from '../state/work-items.js';
 import type { Group, GroupIdentity } from '../state/groups.js';
 import { existingGroup, groupChange, groupNamed, groupsIn } from '../state/groups.js';
@@ -13,9 +14,11 @@ import { dueWork, leaseBytesMax, leaseEndMs } from '../state/leases.js';
 import { streamOf } from '../state/progress.js';
 import { routesIn } from '../state/routes.js';
 import type { Route } from '../state/stream-command.js';
+import type { Point } from '../state/stamps.js';
+import type { ListedAppend } from '../state/stream-offsets.js';
+import { issuedOffset, listAppends } from '../state/stream-offsets.js';
 import { pageBytesMax, readPage } from '../state/stream-page.js';
-import type { OffsetIds } from '../state/stream-record.js';
-import { padded, streamAt } from '../state/stream-record.js';
+import { offsetToken, padded, streamAt } from '../state/stream-record.js';
 import type { Gateway } from './gateway.js';
 import { shuttingDown } from './watchers.js';
 
@@ -144,15 +147,17 @@ function firstDueMs({ store }: Gateway, { name, token }: GroupIdentity): number 
 }
 
 /** The appends of a lease. There are none if it has ended, or if they were trimmed. */
-export interface LeasedAppends extends OffsetIds {
+export interface LeasedAppends {
   readonly path: string;
   readonly contentType: string;
   /** Set if the stream has a TTL or an expiry time. */
   readonly expires?: true;
-  readonly lengths: readonly number[];
+  /** The offset before the first append. */
+  readonly offset: string;
+  readonly appends: readonly ListedAppend[];
 }
 
-const noAppends: LeasedAppends = { path: '', id: 0, contentType: '', lengths: [] };
+const noAppends: LeasedAppends = { path: '', contentType: '', offset: '', appends: [] };
 
 /**
  * Returns the appends for as many keys as fit into a page, and at least one. An element is null if it has to be requested alone,
@@ -200,29 +205,36 @@ function appendsAt(
   group: Group,
   item: WorkItem,
 ): [LeasedAppends, Buffer] {
-  const { path, id, position, singleUntil = 0, letter } = item;
+  const { path, position, singleUntil = 0, letter } = item;
   if (letter !== undefined) {
     const bytes = letterData(store, group, item);
-    const { contentType } = letter;
-    return [{ path, ...offsetIdsOf(store, item), contentType, lengths: [bytes.length] }, bytes];
+    const { contentType, timeMs = null } = letter;
+    const [offset, next] = offsetsOf(store, item, letter);
+    return [{ path, contentType, offset, appends: [[bytes.length, next, timeMs]] }, bytes];
   }
   if (item.removedTail !== undefined) return [noAppends, Buffer.alloc(0)];
   const stream = streamOf(store, item);
   if (position < stream.start) return [noAppends, Buffer.alloc(0)];
   const countMax = position < singleUntil ? 1 : leaseAppendsMax;
-  const { bytes, lengths } = readPage(data, stream, position, leaseBytesMax, countMax);
+  const page = readPage(data, stream, position, leaseBytesMax, countMax);
   const expires = (stream.ttlSeconds ?? stream.expiresMs) !== undefined;
-  const { contentType, restores } = stream;
-  return [
-    { path, id, ...(restores && { restores }), contentType, lengths, ...(expires && { expires }) },
-    bytes,
-  ];
+  const { contentType } = stream;
+  const offset = issuedOffset(data, stream, item);
+  const appends = listAppends(data, stream, position, page.appends);
+  return [{ path, contentType, offset, appends, ...(expires && { expires }) }, page.bytes];
+}
+
+/** The offsets before and after a dead letter's append. A letter from before machine version 8 does not store them. */
+function offsetsOf(store: KeyValues, item: WorkItem, letter: Letter): readonly [string, string] {
+  return (
+    letter.offsets ?? [offsetIn(store, item, item), offsetIn(store, item, { position: letter.end })]
+  );
 }
 
 /** A dead letter may have outlived its stream. */
-function offsetIdsOf(store: KeyValues, { path, id }: WorkItem): OffsetIds {
+function offsetIn(store: KeyValues, { path, id }: WorkItem, point: Point): string {
   const stream = streamAt(store, path);
-  return stream?.id === id && stream.restores ? { id, restores: stream.restores } : { id };
+  return stream?.id === id ? issuedOffset(rawOf(store), stream, point) : offsetToken({ id }, point);
 }
 
 export interface LogLag extends GroupLag {
@@ -276,9 +288,11 @@ export async function groupLag(gateway: Gateway, request: GroupIdentity): Promis
   };
 }
 
+export type ParkedWork = WorkItem & { readonly offset: string };
+
 export interface FailurePage {
   /** The parked work items. */
-  readonly cursors: readonly (WorkItem & OffsetIds)[];
+  readonly cursors: readonly ParkedWork[];
   /** The data of the dead letters among them, in order. */
   readonly bytes: Buffer;
 }
@@ -292,7 +306,7 @@ export async function groupFailures(
   const { store } = gateway;
   const group = existingGroup(store, request);
   const prefix = `${queuePrefix(group, 'parked')}${padded(0)}/`;
-  const cursors: (WorkItem & OffsetIds)[] = [];
+  const cursors: ParkedWork[] = [];
   const pieces: Buffer[] = [];
   let bytes = 0;
   for (const [key] of store.entries({
@@ -302,7 +316,7 @@ export async function groupFailures(
   })) {
     const item = itemAt(store, group, key.slice(prefix.length));
     if (item === undefined || bytes >= pageBytesMax) break;
-    cursors.push({ ...item, ...offsetIdsOf(store, item) });
+    cursors.push({ ...item, offset: item.letter?.offsets?.[0] ?? offsetIn(store, item, item) });
     if (item.letter === undefined) continue;
     pieces.push(letterData(store, group, item));
     bytes += item.letter.end - item.position;

@@ -1,12 +1,12 @@
 /** Operations that read names and metadata. Each sees all writes that were acknowledged before it. */
 import { boundPrefixes } from '../state/bindings.js';
 import { checkpointOf } from '../state/checkpoints.js';
-import { consumerPosition, consumersOf } from '../state/consumers.js';
+import { consumerPoint, consumersOf } from '../state/consumers.js';
 import { isTiered } from '../state/packing.js';
 import { isPrivate } from '../state/private-streams.js';
 import { isNewRoute, routesIn } from '../state/routes.js';
 import type { Checkpoint, Route } from '../state/stream-command.js';
-import { issuedOffset } from '../state/stream-page.js';
+import { issuedOffset } from '../state/stream-offsets.js';
 import type { StreamRecord } from '../state/stream-record.js';
 import { deadlineMs, streamAt, streamKey } from '../state/stream-record.js';
 import type { AtPath, Gateway } from './gateway.js';
@@ -57,7 +57,7 @@ export interface Inspected {
 export interface ReducerInput {
   readonly stream: StreamRecord;
   readonly nextOffset: string;
-  readonly lineage: number | undefined;
+  readonly firstOffset: string;
   /** Absent unless the stream can be read from there. */
   readonly saved: (Checkpoint & { readonly offset: string }) | undefined;
 }
@@ -81,10 +81,10 @@ export async function inspect(gateway: Gateway, { path }: AtPath): Promise<Inspe
     stream,
     firstOffset: issuedOffset(data, stream, stream.start),
     nextOffset: issuedOffset(data, stream, stream.tail),
-    consumers: consumersOf(gateway.store, stream.id).map(([name, position]) => ({
+    consumers: consumersOf(gateway.store, stream.id).map(([name, point]) => ({
       name,
-      offset: issuedOffset(data, stream, position),
-      lagBytes: stream.tail - position,
+      offset: issuedOffset(data, stream, point),
+      lagBytes: stream.tail - point.position,
     })),
   }));
 }
@@ -95,8 +95,8 @@ export async function consumer(
 ): Promise<{ offset?: string }> {
   await gateway.current(path, false);
   return gateway.read(path, (data, stream) => {
-    const position = consumerPosition(gateway.store, stream.id, name);
-    return position === undefined ? {} : { offset: issuedOffset(data, stream, position) };
+    const point = consumerPoint(gateway.store, stream.id, name);
+    return point === undefined ? {} : { offset: issuedOffset(data, stream, point) };
   });
 }
 
@@ -108,7 +108,7 @@ export async function reducerInput(gateway: Gateway, { path }: AtPath): Promise<
     return {
       stream,
       nextOffset: issuedOffset(data, stream, stream.tail),
-      lineage: gateway.lineage,
+      firstOffset: issuedOffset(data, stream, stream.start),
       saved: isUsable
         ? { ...saved, offset: issuedOffset(data, stream, saved.position) }
         : undefined,
@@ -170,7 +170,7 @@ export async function list(
     .map(([key, stream]) => ({
       path: key.slice(streamKey('').length),
       contentType: stream.contentType,
-      nextOffset: issuedOffset(gateway.store, stream, stream.tail),
+      nextOffset: issuedOffset(gateway.parts.cold.cached, stream, stream.tail),
       closed: stream.isClosed,
       ...(withUsage === true && {
         usage: {

@@ -3,19 +3,20 @@ import { isDeepStrictEqual } from 'node:util';
 import { ownedCopy } from '../../proto/owned-bytes.js';
 import type { StreamData } from '../state/chunks.js';
 import { Rejected } from '../state/rejected.js';
-import type { BackwardScan } from '../state/stream-page.js';
+import type { Point } from '../state/stamps.js';
+import type { ListedAppend } from '../state/stream-offsets.js';
 import {
-  endPositionOf,
+  endPointOf,
   isLost,
   issuedOffset,
+  listAppends,
   lostOffset,
-  pageBytesMax,
-  positionOf,
-  readBytes,
-  readPage,
-  scanBackward,
+  parseOffset,
+  pointOf,
   trimmed,
-} from '../state/stream-page.js';
+} from '../state/stream-offsets.js';
+import type { BackwardScan } from '../state/stream-page.js';
+import { checkAt, pageBytesMax, readBytes, readPage, scanBackward } from '../state/stream-page.js';
 import type { StreamRecord } from '../state/stream-record.js';
 import {
   ageDeadlineMs,
@@ -24,6 +25,7 @@ import {
   isOffsetOf,
   offsetIdAt,
   offsetToken,
+  tailOf,
   streamAt,
 } from '../state/stream-record.js';
 import type { AtPath, Gateway } from './gateway.js';
@@ -69,6 +71,8 @@ export interface Continued extends AtPath {
   readonly id: number;
   readonly tail: number;
   readonly from: number;
+  /** An offset that the read has received, at `from` or later. The read fails if the stream no longer has it. */
+  readonly seen: string;
 }
 
 export interface LocateRequest extends AtOffset {
@@ -93,17 +97,21 @@ export async function locate(
 ): Promise<Located> {
   await gateway.current(path, isRead);
   return gateway.read(path, (data, stream) => {
-    const position = startOf(data, stream, offset);
+    const point = startOf(data, stream, offset);
+    const { position } = point;
     const isAtStart = (offset === '-1' && hasLimits(stream)) || undefined;
     const start = {
       stream,
       position,
-      offset: issuedOffset(data, stream, position, offset),
+      offset: issuedOffset(data, stream, point, offset),
       isAtStart,
     };
     if (to !== undefined) {
-      const end = endPositionOf(data, stream, to);
-      return { ...start, end: { position: end, offset: issuedOffset(data, stream, end, to) } };
+      const end = endPointOf(data, stream, to);
+      return {
+        ...start,
+        end: { position: end.position, offset: issuedOffset(data, stream, end, to) },
+      };
     }
     if (withRest === undefined || stream.tail - position > pageBytesMax) return start;
     const [previous = ''] = start.offset.split('_');
@@ -128,7 +136,7 @@ export interface LastRequest extends AtPath {
   readonly resumed?: UnfinishedScan;
 }
 
-export interface UnfinishedScan extends BackwardScan, Pick<Continued, 'id' | 'tail'> {
+export interface UnfinishedScan extends BackwardScan, Pick<Continued, 'id' | 'tail' | 'seen'> {
   /** The end of the range. */
   readonly to: number;
 }
@@ -147,20 +155,20 @@ export async function locateLast(
   const { path, last, before, bytesMax = Infinity, resumed } = request;
   const step = (data: StreamData, stream: StreamRecord, to: number, scan: BackwardScan) => {
     const next = scanBackward(data, stream, scan, to - bytesMax);
-    return next.left === 0
-      ? lastRange(data, stream, next.position, to, request)
-      : { unfinished: { ...next, id: offsetIdAt(stream, stream.tail), tail: stream.tail, to } };
+    if (next.left === 0) return lastRange(data, stream, next.position, to, request);
+    const [{ tail }, seen] = [stream, issuedOffset(data, stream, to)];
+    return { unfinished: { ...next, id: offsetIdAt(stream, tail), tail, seen, to } };
   };
   if (resumed !== undefined) {
-    const { id, tail, to } = resumed;
+    const { id, tail, seen, to } = resumed;
     // A trim shortens the range. If nothing were left, the stream would look empty, so the read then fails.
-    return continueRead(gateway, { path, id, tail, from: to - 1 }, (data, stream) =>
+    return continueRead(gateway, { path, id, tail, seen, from: to - 1 }, (data, stream) =>
       step(data, stream, to, resumed),
     );
   }
   await gateway.current(path, true);
   return gateway.read(path, (data, stream) => {
-    const to = endPositionOf(data, stream, before);
+    const to = endPointOf(data, stream, before).position;
     return last === 0
       ? lastRange(data, stream, to, to, request)
       : step(data, stream, to, { position: to - 1, left: last });
@@ -203,7 +211,7 @@ export interface CatchUp extends ResolvedOffset {
 export async function catchUp(gateway: Gateway, request: CatchUpRequest): Promise<CatchUp> {
   const { path, offset, bytesMax, firstBytesMax } = request;
   const attempt = (data: StreamData, stream: StreamRecord): CatchUp => {
-    const from = startOf(data, stream, offset);
+    const from = startOf(data, stream, offset).position;
     const position = rangeEnd(data, stream, from + Math.max(bytesMax, characterBytesMax));
     const bytes = readBytes(data, stream, from, Math.min(position, from + firstBytesMax));
     return { stream, from, position, offset: issuedOffset(data, stream, position, offset), bytes };
@@ -247,8 +255,8 @@ export interface StreamPage extends ResolvedOffset {
   readonly isUpToDate: boolean;
   /** The page is text that starts with the LF of a CRLF. */
   readonly isInsideLineBreak: boolean;
-  /** The length of each append, and the offset at its end. No incomplete character is withheld. */
-  readonly appends?: readonly (readonly [length: number, offset: string])[];
+  /** No incomplete character is withheld. */
+  readonly appends?: readonly ListedAppend[];
 }
 
 export async function page(
@@ -273,7 +281,7 @@ export async function page(
     if (mode !== 'wait' || found.bytes.length > 0 || stream.isClosed || signal?.aborted)
       return found;
     // A reader that waits must learn of what is dropped meanwhile.
-    next = { ...request, from: found.position, isAtStart: false };
+    next = { ...request, from: found.position, seen: found.offset, isAtStart: false };
     const endMs =
       beganMs + (signal === undefined || deadlineMs(stream) < Infinity ? shortWaitMs : waitMs);
     const nowMs = clock.monotonicMs();
@@ -296,7 +304,7 @@ export async function renew(gateway: Gateway, { path }: AtPath): Promise<object>
   return {};
 }
 
-type PageRange = Omit<PageRequest, 'path' | 'id' | 'tail'>;
+type PageRange = Omit<PageRequest, 'path' | 'id' | 'tail' | 'seen'>;
 
 function pageIn(
   data: StreamData,
@@ -329,23 +337,22 @@ function appendsIn(
   stream: StreamRecord,
   { from, previous, bytesMax }: PageRange,
 ): StreamPage {
-  const { bytes, next, lengths } = readPage(data, stream, from, bytesMax, pageAppendsMax);
-  const offsetAt = (position: number): string => issuedOffset(data, stream, position, previous);
-  let end = from;
+  const { bytes, next, appends } = readPage(data, stream, from, bytesMax, pageAppendsMax);
+  const listed = listAppends(data, stream, from, appends, previous);
   return {
     stream,
     position: next,
-    offset: offsetAt(next),
+    offset: listed.at(-1)?.[1] ?? issuedOffset(data, stream, next, previous),
     bytes,
     isUpToDate: next === stream.tail,
     isInsideLineBreak: false,
-    appends: lengths.map((length) => [length, offsetAt((end += length))]),
+    appends: listed,
   };
 }
 
 async function continueRead<Result>(
   gateway: Gateway,
-  { path, id, tail, from, isAtStart }: Continued & Pick<ResolvedOffset, 'isAtStart'>,
+  { path, id, tail, from, seen, isAtStart }: Continued & Pick<ResolvedOffset, 'isAtStart'>,
   attempt: (data: StreamData, stream: StreamRecord) => Result,
 ): Promise<Result> {
   const continues = (stream: StreamRecord | undefined): boolean =>
@@ -355,11 +362,12 @@ async function continueRead<Result>(
   while (gateway.readPause !== undefined) await gateway.readPause;
   return gateway.read(path, (data, stream) => {
     if (continues(stream)) {
+      if (!hasOffset(data, stream, seen)) throw lostOffset(seen);
       if (stream.start <= from || isAtStart === true) return attempt(data, stream);
-      if (hasLimits(stream)) throw trimmed(stream, offsetToken(stream, from));
+      if (hasLimits(stream)) throw trimmed(stream, seen);
     } else {
-      const seen = offsetToken({ id }, tail);
-      if (isLost(data, stream, id, isOffsetOf(stream, seen))) throw lostOffset(seen);
+      const isKnown = isOffsetOf(stream, offsetToken({ id }, { position: tail }));
+      if (isKnown || isLost(data, stream, id, isKnown)) throw lostOffset(seen);
     }
     throw new Rejected(
       'OFFSET_TRIMMED',
@@ -368,8 +376,14 @@ async function continueRead<Result>(
   });
 }
 
-function startOf(data: StreamData, stream: StreamRecord, offset: string): number {
-  return offset === 'now' ? stream.tail : positionOf(data, stream, offset);
+/** Compares only the check, which a trimmed offset no longer has. */
+function hasOffset(data: StreamData, stream: StreamRecord, offset: string): boolean {
+  const { position = -1, check } = parseOffset(offset) ?? {};
+  return position < stream.start || checkAt(data, stream, position) === check;
+}
+
+function startOf(data: StreamData, stream: StreamRecord, offset: string): Point {
+  return offset === 'now' ? tailOf(stream) : pointOf(data, stream, offset);
 }
 
 function rangeEnd(data: StreamData, stream: StreamRecord, limit: number): number {
@@ -384,7 +398,6 @@ function mayBeSettled(gateway: Gateway, { path, offset, bytesMax }: CatchUpReque
   if (stream === undefined || stream.isGone || gateway.needsTouch(stream, true)) return false;
   if (gateway.parts.time.nowMs >= ageDeadlineMs(stream)) return false;
   // Other tokens mean something else when the stream has been created again.
-  return (
-    isOffsetOf(stream, offset) && offset < offsetToken(stream, Math.max(0, stream.tail - bytesMax))
-  );
+  const position = Math.max(0, stream.tail - bytesMax);
+  return isOffsetOf(stream, offset) && offset < offsetToken(stream, { position });
 }

@@ -12,6 +12,7 @@ import { hasCode, Rejected } from '../state/rejected.js';
 import { hasLimits, isJson, offsetIdAt } from '../state/stream-record.js';
 import type { ReducerInput } from './lookup-operations.js';
 import type { Perform } from './operations.js';
+import type { ResolvedOffset } from './read-operations.js';
 import type { Reducer, SavedState } from './reducer.js';
 import { encodeState, loadState, saveState } from './reducer.js';
 
@@ -36,9 +37,8 @@ interface Reduction extends ReducerInput {
   readonly reducer: Reducer;
 }
 
-interface Progress extends SavedState {
-  readonly position: number;
-}
+type End = Pick<ResolvedOffset, 'position' | 'offset'>;
+type Progress = SavedState & End;
 
 export class Reductions {
   readonly #perform: Perform;
@@ -93,7 +93,10 @@ export class Reductions {
       if (hasLimits(stream))
         throw failed(path, 'its size or age limit drops the input; use a stream without limits');
       if (prefix !== undefined && reducer) {
-        const { state } = await this.#reduce({ ...input, path, prefix, reducer }, stream.tail);
+        const { state } = await this.#reduce(
+          { ...input, path, prefix, reducer },
+          { position: stream.tail, offset: nextOffset },
+        );
         return { state, nextOffset, version: reducer.version };
       }
       if (saved === undefined)
@@ -112,27 +115,33 @@ export class Reductions {
       if (hasLimits(stream)) return;
       // A stream that was trimmed before it had a reducer has no state to lose.
       if (!isJson(stream.contentType) || (stream.start > 0 && saved === undefined)) return;
-      const position = await this.#trimPosition(path, offset);
-      if (position <= (saved?.position ?? 0)) return;
+      const end = await this.#trimEnd(path, offset);
+      if (end === undefined || end.position <= (saved?.position ?? 0)) return;
+      const { position } = end;
       const reducer = this.#reducers.get(prefix);
       if (!reducer)
         throw failed(
           path,
           `this gateway lacks the reducer for '${prefix}'; trim through one that has it`,
         );
-      const { state, exact } = await this.#reduce({ ...input, path, prefix, reducer }, position);
+      const { state, exact } = await this.#reduce({ ...input, path, prefix, reducer }, end);
       const checkpoint = { position, prefix, version: reducer.version, state, exact };
       await this.#perform('record', { op: 'checkpoint', path, id: stream.id, checkpoint });
     });
   }
 
-  /** 0 if the offset is already trimmed, or belongs to a lost history. `apply` reports that, unless the request is a producer's retry. */
-  async #trimPosition(path: string, offset: string): Promise<number> {
+  /** Undefined if the offset is already trimmed, or belongs to a lost history. `apply` reports that, unless the request is a producer's retry. */
+  async #trimEnd(path: string, offset: string): Promise<End | undefined> {
     try {
-      return (await this.#perform('locate', { path, offset, isRead: false })).position;
+      return await this.#perform('locate', { path, offset, isRead: false });
     } catch (error) {
-      const codes = ['OFFSET_TRIMMED', 'STREAM_DELETED', 'HISTORY_CHANGED'] as const;
-      if (codes.some((code) => hasCode(error, code))) return 0;
+      const codes = [
+        'OFFSET_TRIMMED',
+        'STREAM_DELETED',
+        'HISTORY_CHANGED',
+        'WRONG_CLUSTER',
+      ] as const;
+      if (codes.some((code) => hasCode(error, code))) return undefined;
       throw error;
     }
   }
@@ -155,36 +164,51 @@ export class Reductions {
     );
   }
 
-  async #reduce(reduction: Reduction, to: number): Promise<SavedState> {
-    const { path, reducer, stream, lineage } = reduction;
-    const key = `${this.#revision} ${reducer.version} ${lineage} ${stream.id} ${path}`;
+  async #reduce(reduction: Reduction, end: End): Promise<SavedState> {
+    const { path, reducer, stream } = reduction;
+    const key = `${this.#revision} ${reducer.version} ${stream.id} ${path}`;
     const cached = this.#cache.get(key)?.value;
+    if (cached?.offset === end.offset) return cached;
     const isUsable =
-      cached !== undefined && cached.position >= stream.start && cached.position <= to;
-    const start = isUsable ? cached : startOf(reduction);
+      cached !== undefined && cached.position >= stream.start && cached.position < end.position;
+    let saved: SavedState;
+    try {
+      saved = await this.#advance(reduction, isUsable ? cached : startOf(reduction), end.position);
+    } catch (error) {
+      // The cached state may belong to a lost history.
+      if (hasCode(error, 'HISTORY_CHANGED')) this.#cache.set(key, undefined);
+      throw error;
+    }
+    const length = saved.state.length + (saved.exact?.length ?? 0);
+    const { position, offset } = end;
+    if (position === stream.tail || position > (cached?.position ?? 0))
+      this.#cache.set(key, new DecodedJson({ ...saved, position, offset }, length));
+    return saved;
+  }
+
+  async #advance(reduction: Reduction, start: Progress, to: number): Promise<SavedState> {
     if (start.position === to) return start;
+    const { path, reducer, stream } = reduction;
     let state = loadState(start);
     const id = offsetIdAt(stream, to);
     const request = { path, id, tail: to, previous: '', bytesMax: turnBytesMax };
-    for (let from = start.position; from < to;) {
+    for (let { position: from, offset: seen } = start; from < to;) {
       if (from > start.position) await new Promise<void>((resolve) => this.#clock.soon(resolve));
-      const { bytes, position } = await this.#perform('page', { ...request, from, mode: 'now' });
-      const messages = JSON.parse(asArray(bytes.subarray(0, to - from)).toString()) as unknown[];
+      const page = await this.#perform('page', { ...request, from, seen, mode: 'now' });
+      const text = asArray(page.bytes.subarray(0, to - from)).toString();
+      const messages = JSON.parse(text) as unknown[];
       guarded(path, () => {
         for (const message of messages) state = synchronous(reducer.reduce(state, message));
       });
-      from = position;
+      ({ position: from, offset: seen } = page);
     }
-    const saved = guarded(path, () => saveState(state));
-    const length = saved.state.length + (saved.exact?.length ?? 0);
-    if (to > (cached?.position ?? 0))
-      this.#cache.set(key, new DecodedJson({ ...saved, position: to }, length));
-    return saved;
+    return guarded(path, () => saveState(state));
   }
 }
 
-function startOf({ path, prefix, reducer, stream, saved }: Reduction): Progress {
-  if (stream.start === 0) return { position: 0, state: encodeState(reducer.initial) };
+function startOf({ path, prefix, reducer, stream, saved, firstOffset }: Reduction): Progress {
+  if (stream.start === 0)
+    return { position: 0, offset: firstOffset, state: encodeState(reducer.initial) };
   if (saved?.prefix !== prefix)
     throw failed(path, `its history was trimmed without the reducer for '${prefix}'`);
   if (saved.version === reducer.version) return saved;
@@ -198,6 +222,7 @@ function startOf({ path, prefix, reducer, stream, saved }: Reduction): Progress 
   const migrate = (): unknown => reducer.migrate?.(loadState(saved), saved.version);
   return {
     position: saved.position,
+    offset: saved.offset,
     ...guarded(path, () => saveState(synchronous(migrate()))),
   };
 }

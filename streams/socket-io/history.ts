@@ -1,4 +1,5 @@
 /** The recent recoverable broadcasts of all instances, and the offsets by which clients resume among them. */
+import { checkPattern } from '../state/stamps.js';
 import type { Audience, Envelope } from './messages.js';
 import type { Position } from './reader.js';
 
@@ -24,9 +25,13 @@ export function formatOffset({ position, instance, seq, timeMs }: ClientOffset):
   return `${position}:${instance}:${seq}:${timeMs}`;
 }
 
+const offsetPattern = new RegExp(
+  String.raw`^(\d{16}_\d{16}(?:_${checkPattern})?\.(?:\d{5}|~)):([\da-f]{16}):(\d{1,15}):(\d{1,15})$`,
+);
+
 /** The text comes from a client. */
 export function parseOffset(text: string): ClientOffset | undefined {
-  const match = /^(\d{16}_\d{16}\.(?:\d{5}|~)):([\da-f]{16}):(\d{1,15}):(\d{1,15})$/.exec(text);
+  const match = offsetPattern.exec(text);
   if (match === null) return undefined;
   const [, position = '', instance = '', seq, timeMs] = match;
   return { position, instance, seq: Number(seq), timeMs: Number(timeMs) };

@@ -19,6 +19,7 @@ const lostCodes: ReadonlySet<ErrorCode> = new Set([
   'OFFSET_TRIMMED',
   'OFFSET_INVALID',
   'HISTORY_CHANGED',
+  'WRONG_CLUSTER',
   'STREAM_NOT_FOUND',
 ]);
 

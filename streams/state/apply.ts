@@ -4,6 +4,7 @@ import type { BuiltInCommand, Command } from '../../machine/machine-options.js';
 import { appendsIn } from './append-batch.js';
 import { applyBinding, applyCheckpoint } from './checkpoints.js';
 import { applyConsumer } from './consumers.js';
+import { applyBackfill } from './feed-backfill.js';
 import { applyFeed } from './feed-commands.js';
 import { compactFeeds } from './feed-compaction.js';
 import { FeedWriter } from './feed-index.js';
@@ -37,9 +38,17 @@ import { isAccepted, Rejected } from './rejected.js';
 import { applyRoute, routesIn } from './routes.js';
 import type { RecordedResult } from './sessions.js';
 import { Sessions } from './sessions.js';
+import type { StampSource } from './stamps.js';
+import { logTagOf } from './stamps.js';
 import type { Step } from './stream-changes.js';
 import { existingStream, replyTo } from './stream-changes.js';
-import type { AnyCommand, BatchCommand, ExtendedCommand } from './stream-command.js';
+import type {
+  AnyCommand,
+  BackfillCommand,
+  BatchCommand,
+  ExtendedCommand,
+  FeedCommand,
+} from './stream-command.js';
 import {
   decodeCommand,
   extendedVersion,
@@ -47,6 +56,7 @@ import {
   groupsVersion,
   limitsVersion,
   sessionsVersion,
+  stampsVersion,
 } from './stream-command.js';
 import { sweepAfter, sweepBefore, sweepCommand } from './sweep.js';
 
@@ -82,7 +92,7 @@ const notUpgraded: Applied = {
 
 const done: Reply = { code: 'DONE' };
 
-type Given = Command & Partial<Pick<BuiltInCommand, 'version' | 'term'>>;
+type Given = Command & Partial<Pick<BuiltInCommand, 'version' | 'term' | 'logId' | 'session'>>;
 
 export function applyCommand(given: Given): Applied {
   const { store, time, version = 1 } = given;
@@ -114,11 +124,12 @@ function applyTicketed(
 
 /** `sessions` is undefined before version 5. */
 function applyDecoded(
-  { time, offset, store, version = 1, term }: Given,
+  given: Given,
   command: AnyCommand,
   bytes: Buffer,
   sessions: Sessions | undefined,
 ): Applied {
+  const { time, offset, store, version = 1, term } = given;
   const timeMs = time.getTime();
   if (version >= limitsVersion && term !== undefined)
     noteTerm(store, term, timeMs, hasLease(command));
@@ -128,7 +139,7 @@ function applyDecoded(
   if (version >= feedsVersion && (hasFirst || command.op === 'create'))
     beginFirstLineage(store, offset, timeMs);
   const withSweep = (work: (step: Step) => Applied): Applied => {
-    const step = stepAt(store, version, offset, timeMs, bytes);
+    const step = stepAt(given, bytes);
     sweepBefore(step, isSweep);
     const applied = work(step);
     const isWriter = command.op === 'touch' ? !isSweep : command.op !== 'work' && hasLease(command);
@@ -153,11 +164,8 @@ function applyDecoded(
     case 'blank':
       return unobserved(() => applyErasure({ store, offset, version }, command));
     case 'feed':
-      return withSweep((step) => ({
-        reply: replyOf(() => applyFeed(step, command, routesIn(store))),
-        changed: step.changed,
-        addedBytes: 0,
-      }));
+    case 'backfill':
+      return withSweep((step) => applyToFeed(step, command));
     case 'revoke': {
       const results = sessions?.revoke(command.revoked);
       return results === undefined
@@ -207,13 +215,9 @@ function hasLease(command: AnyCommand): boolean {
   return 'leaseMs' in command;
 }
 
-function stepAt(
-  store: KeyValues,
-  version: number,
-  offset: number,
-  timeMs: number,
-  bytes: Buffer,
-): Step {
+function stepAt(given: Given, bytes: Buffer): Step {
+  const { store, version = 1, offset } = given;
+  const timeMs = given.time.getTime();
   const [lineages, feeds] = [activeLineagesIn(store), feedsIn(store)];
   const id = idAt(lineages, offset);
   return {
@@ -221,11 +225,17 @@ function stepAt(
     isLimitsVersion: version >= limitsVersion,
     timeMs,
     id,
+    place: id,
+    stamps: version < stampsVersion ? undefined : stampSourceOf(given),
     bytes,
     changed: [],
     restoredId: restoredId(lineages),
     feeds: feeds.length === 0 ? undefined : new FeedWriter(store, feeds, id, timeMs),
   };
+}
+
+function stampSourceOf({ time, logId = '', session }: Given): StampSource {
+  return { logTag: logTagOf(logId), timeMs: time.getTime(), salt: session?.readInt32LE(0) ?? 0 };
 }
 
 /** For a change that no reader waits for. */
@@ -260,14 +270,24 @@ function applyExtended(store: KeyValues, command: ExtendedCommand, version: numb
 function applyBatch(step: Step, batch: BatchCommand, sessions: Sessions | undefined): Applied {
   let addedBytes = 0;
   const replies = appendsIn(batch, step.bytes).map(({ command, bytes }, index) => {
-    // Offsets count bytes, and each item takes several, so the id stays below that of the next command.
-    const id = command.isFirst ? step.id + index : step.id;
-    const reply = sessions?.refusalOf(command) ?? replyTo({ ...step, id, bytes }, command);
+    // Offsets count bytes, and each item takes several, so the place stays below the id of the next command.
+    const place = step.id + index;
+    const id = command.isFirst ? place : step.id;
+    const reply = sessions?.refusalOf(command) ?? replyTo({ ...step, id, place, bytes }, command);
     sessions?.record(command, reply);
     if (isAccepted(reply)) addedBytes += bytes.length;
     return reply;
   });
   return { reply: done, replies, changed: step.changed, addedBytes };
+}
+
+function applyToFeed(step: Step, command: FeedCommand | BackfillCommand): Applied {
+  const reply = replyOf(() =>
+    command.op === 'feed'
+      ? applyFeed(step, command, routesIn(step.store))
+      : applyBackfill(step, command),
+  );
+  return { reply, changed: step.changed, addedBytes: 0 };
 }
 
 function applyToGroup(step: Step, command: GroupCommand | WorkCommand, token: string): Applied {

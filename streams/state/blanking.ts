@@ -4,7 +4,8 @@
  */
 import type { KeyValues } from '../../machine/store/key-values.js';
 import { rawOf } from '../../machine/store/key-values.js';
-import { chunkEnd, chunkKey, streamBytesIn } from './chunks.js';
+import { streamBytesIn } from './chunk-format.js';
+import { chunkEnd, chunkKey } from './chunks.js';
 import { extentIn, removeData } from './extents.js';
 import { Rejected } from './rejected.js';
 import type { Range } from './shared-ranges.js';

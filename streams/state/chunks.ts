@@ -1,23 +1,21 @@
-/**
- * The bytes of a stream in the store. A chunk is under the position of its first byte, and knows where appends end:
- *
- * | bytes | field                                                                  |
- * | ----- | ---------------------------------------------------------------------- |
- * | 4     | number of appends that end in the chunk, little-endian                 |
- * | 4 · n | where each of them ends, counted from the beginning of the chunk       |
- * | rest  | the bytes                                                              |
- */
+/** The bytes of a stream in the store. Each chunk (chunk-format.ts) is under the position of its first byte. */
+import type { CachedValue } from '../../machine/store/decoded-values.js';
 import type { KeyValues, RawKeyValues } from '../../machine/store/key-values.js';
 import { rawOf } from '../../machine/store/key-values.js';
+import type { Value } from '../../machine/store/store-values.js';
 import { assert } from '../../proto/errors.js';
+import type { Chunk } from './chunk-format.js';
+import { decodeChunk, encodeChunk, noStamps, streamBytesIn } from './chunk-format.js';
 import type { Extent } from './extents.js';
 import { ColdData, extentIn } from './extents.js';
 import { OpenChunk } from './open-chunk.js';
+import type { Point, Stamp } from './stamps.js';
+import { stampBytes, stampIn, writeStamp } from './stamps.js';
 import { dataPrefix, padded } from './stream-record.js';
 
 /**
  * Small appends join the last chunk until it is this long. Then an append costs no more in a long stream than in a short
- * one, and a million tokens are not a million keys.
+ * one, and a million tokens are not a million keys. Stamps do not count.
  */
 const joinedBytesMax = 4096;
 
@@ -25,16 +23,31 @@ const joinedBytesMax = 4096;
 const chunkBytesMax = 64 * 2 ** 10;
 
 /** What streams are read from. Reads throw ColdData for an extent that `unpack` does not have. */
-export interface StreamData extends Pick<KeyValues, 'get' | 'entries'> {
+export interface StreamData extends Pick<RawKeyValues, 'get' | 'cached' | 'index'> {
   readonly unpack?: (extent: Extent) => Buffer | undefined;
 }
 
-export interface Chunk {
-  readonly start: number;
-  readonly end: number;
-  readonly bytes: Buffer;
-  /** Positions where appends end. */
-  readonly ends: readonly number[];
+/** A store together with the extents that are in memory. */
+export class TieredData implements StreamData {
+  readonly unpack: (extent: Extent) => Buffer | undefined;
+  readonly #store: RawKeyValues;
+
+  constructor(store: KeyValues, unpack: TieredData['unpack']) {
+    this.#store = rawOf(store);
+    this.unpack = unpack;
+  }
+
+  get index(): StreamData['index'] {
+    return this.#store.index;
+  }
+
+  get<Kind extends Value = Value>(key: string): Kind | undefined {
+    return this.#store.get<Kind>(key);
+  }
+
+  cached(key: string): CachedValue | undefined {
+    return this.#store.cached(key);
+  }
 }
 
 interface FoundChunk {
@@ -54,6 +67,8 @@ interface Hint {
 const hintsByStore = new WeakMap<KeyValues, Map<number, Hint>>();
 const hintsMax = 2 ** 13;
 
+const encodedStamp = Buffer.alloc(stampBytes);
+
 export const chunkPrefix = (id: number) => `${dataPrefix(id)}@`;
 export const chunkKey = (id: number, position: number): string =>
   `${chunkPrefix(id)}${padded(position)}`;
@@ -62,17 +77,26 @@ export function isChunkKey(key: string): boolean {
   return key[dataPrefix(0).length] === '@';
 }
 
-/** Adds one append at `tail`, the end of the stream. */
-export function appendBytes(store: KeyValues, id: number, tail: number, bytes: Buffer): void {
+/** Adds one append at `tail`, the end of the stream. It has no stamp before machine version 8. */
+export function appendBytes(
+  store: KeyValues,
+  id: number,
+  tail: number,
+  bytes: Buffer,
+  stamp: Stamp | undefined,
+): void {
   const end = tail + bytes.length;
-  if (joinLastChunk(rawOf(store), id, tail, bytes)) return;
+  if (joinLastChunk(rawOf(store), id, tail, bytes, stamp)) return;
+  if (stamp !== undefined) writeStamp(encodedStamp, 0, stamp);
+  const stamps = stamp === undefined ? noStamps : encodedStamp;
   for (let start = tail; start < end; start += chunkBytesMax) {
     const piece = bytes.subarray(start - tail, start - tail + chunkBytesMax);
-    rawOf(store).adopt(chunkKey(id, start), newChunk(piece, start + piece.length === end));
+    const ends = start + piece.length === end ? [end] : [];
+    rawOf(store).adopt(chunkKey(id, start), encodeChunk({ start, bytes: piece, ends, stamps }));
   }
 }
 
-/** Yields the chunks that have bytes from `from` up to `to`. */
+/** Yields the chunks that have bytes from `from` up to `to`. They are views, which are valid until the store changes. */
 export function* chunksBetween(
   store: StreamData,
   id: number,
@@ -80,14 +104,11 @@ export function* chunksBetween(
   to: number,
 ): Generator<Chunk, void> {
   if (from >= to) return;
-  const first = chunkStartBefore(store, id, from + 1);
-  const range = {
-    prefix: chunkPrefix(id),
-    from: chunkKey(id, first ?? from),
-    to: chunkKey(id, to),
-  };
-  for (const [key, value] of store.entries<Buffer>(range))
-    yield chunkOf(startIn(key), unpacked(store, key, value));
+  const end = chunkKey(id, to);
+  const first = chunkKey(id, chunkStartBefore(store, id, from + 1) ?? from);
+  let key = store.index.next(first);
+  for (; key !== undefined && key < end; key = store.index.next(`${key}\0`))
+    yield chunkAt(store, key);
 }
 
 /** Like `chunksBetween`, but the last chunk comes first. */
@@ -98,20 +119,28 @@ export function* chunksBackward(
   to: number,
 ): Generator<Chunk, void> {
   if (from >= to) return;
-  const range = { prefix: chunkPrefix(id), to: chunkKey(id, to), reverse: true };
-  for (const [key, value] of store.entries<Buffer>(range)) {
-    const start = startIn(key);
-    yield chunkOf(start, unpacked(store, key, value));
-    if (start <= from) return;
+  const prefix = chunkPrefix(id);
+  let key = store.index.previous(chunkKey(id, to));
+  for (; key?.startsWith(prefix); key = store.index.previous(key)) {
+    yield chunkAt(store, key);
+    if (startIn(key) <= from) return;
   }
 }
 
-function unpacked(store: StreamData, key: string, value: Buffer): Buffer {
+function chunkAt(store: StreamData, key: string): Chunk {
+  const value = storedChunk(store, key);
+  if (value instanceof OpenChunk) return value.at(startIn(key));
   const extent = extentIn(value);
-  if (extent === undefined) return value;
-  const chunk = store.unpack?.(extent);
-  if (chunk === undefined) throw new ColdData(key, extent);
-  return chunk;
+  if (extent === undefined) return decodeChunk(startIn(key), value);
+  const unpacked = store.unpack?.(extent);
+  if (unpacked === undefined) throw new ColdData(key, extent);
+  return decodeChunk(startIn(key), unpacked);
+}
+
+function storedChunk(store: StreamData, key: string): OpenChunk | Buffer {
+  const value = store.cached(key);
+  assert(value instanceof OpenChunk || Buffer.isBuffer(value), 'the key is that of a chunk');
+  return value;
 }
 
 /** The start of the first chunk or extent that has bytes at or after the position. */
@@ -125,24 +154,22 @@ export function chunkStartFrom(store: KeyValues, id: number, position: number): 
 }
 
 /** The first end of an append at or after the position, if the chunk that reaches it is hot and has one. */
-export function endInChunk(store: KeyValues, id: number, position: number): number | undefined {
+export function endInChunk(store: KeyValues, id: number, position: number): Point | undefined {
   const key = rawOf(store).keyBefore(chunkKey(id, position));
-  const value = key?.startsWith(chunkPrefix(id)) ? rawOf(store).borrow(key) : undefined;
-  if (key === undefined || value === undefined || extentIn(value) !== undefined) return undefined;
-  const start = startIn(key);
-  const count = value.readUInt32LE(0);
-  for (let i = 1; i <= count; i += 1) {
-    const end = start + value.readUInt32LE(4 * i);
-    if (end >= position) return end;
-  }
-  return undefined;
+  if (!key?.startsWith(chunkPrefix(id)) || !isHot(rawOf(store).cached(key))) return undefined;
+  const { ends, stamps } = chunkAt(rawOf(store), key);
+  const index = ends.findIndex((each) => each >= position);
+  const end = ends[index];
+  return end === undefined ? undefined : { position: end, check: stampIn(stamps, index)?.check };
+}
+
+function isHot(value: unknown): value is OpenChunk | Buffer {
+  return value instanceof OpenChunk || (Buffer.isBuffer(value) && extentIn(value) === undefined);
 }
 
 /** The position after the chunk or extent with this key. */
 export function chunkEnd(store: KeyValues, key: string): number {
-  const value = rawOf(store).cached(key);
-  assert(value instanceof OpenChunk || Buffer.isBuffer(value), 'the key is that of a chunk');
-  return startIn(key) + lengthOf(value);
+  return startIn(key) + lengthOf(storedChunk(rawOf(store), key));
 }
 
 function lengthOf(chunk: OpenChunk | Buffer): number {
@@ -155,27 +182,29 @@ export function chunkStartBefore(
   id: number,
   position: number,
 ): number | undefined {
-  const range = {
-    prefix: chunkPrefix(id),
-    to: chunkKey(id, position),
-    reverse: true,
-    limit: 1,
-  };
-  for (const [key] of store.entries(range)) return startIn(key);
-  return undefined;
+  const key = store.index.previous(chunkKey(id, position));
+  return key?.startsWith(chunkPrefix(id)) ? startIn(key) : undefined;
 }
 
 /** False if the stream has no chunk, or the append does not fit into the last one. */
-function joinLastChunk(store: RawKeyValues, id: number, tail: number, bytes: Buffer): boolean {
+function joinLastChunk(
+  store: RawKeyValues,
+  id: number,
+  tail: number,
+  bytes: Buffer,
+  stamp: Stamp | undefined,
+): boolean {
   if (bytes.length > joinedBytesMax) return false;
   const found = lastChunk(store, id, tail);
   if (found === undefined) return false;
   const { key, last } = found;
-  if (last.length - 4 + bytes.length > joinedBytesMax) return false;
-  const open = (last instanceof OpenChunk ? last : OpenChunk.of(last)).with(bytes, joinedBytesMax);
+  const before = last instanceof OpenChunk ? last : OpenChunk.of(last);
+  const fits = ({ count, streamBytes }: OpenChunk): boolean =>
+    4 * count + streamBytes + bytes.length <= joinedBytesMax;
+  if (!fits(before) || before.isStamped !== (stamp !== undefined)) return false;
+  const open = before.with(bytes, stamp, joinedBytesMax);
   // A chunk that cannot take another such append is kept in its smaller, encoded form.
-  const isFull = open.length - 4 + bytes.length > joinedBytesMax;
-  store.adopt(key, isFull ? open.encode() : open);
+  store.adopt(key, fits(open) ? open : open.encode());
   return true;
 }
 
@@ -202,48 +231,9 @@ function chunkEndingAt(
   end: number,
 ): FoundChunk | undefined {
   const last = store.cached(key);
-  const isHot =
-    last instanceof OpenChunk || (Buffer.isBuffer(last) && extentIn(last) === undefined);
-  return isHot && start + lengthOf(last) === end ? { key, last } : undefined;
-}
-
-function newChunk(bytes: Buffer, endsAppend: boolean): Buffer {
-  const headBytes = endsAppend ? 8 : 4;
-  const chunk = Buffer.allocUnsafeSlow(headBytes + bytes.length);
-  chunk.writeUInt32LE(endsAppend ? 1 : 0, 0);
-  if (endsAppend) chunk.writeUInt32LE(bytes.length, 4);
-  chunk.set(bytes, headBytes);
-  return chunk;
-}
-
-/** The number of stream bytes in an encoded chunk or extent. */
-export function streamBytesIn(value: Buffer): number {
-  return extentIn(value)?.streamBytes ?? value.length - 4 * (1 + value.readUInt32LE(0));
-}
-
-/** The number of appends that end in an encoded chunk or extent. */
-export function appendsInChunk(value: Buffer): number {
-  return ((extentIn(value)?.length ?? value.length) - streamBytesIn(value)) / 4 - 1;
-}
-
-/** One encoded chunk with the content of consecutive ones. */
-export function mergedChunk(values: readonly Buffer[]): Buffer {
-  const chunks: Chunk[] = [];
-  for (const value of values) chunks.push(chunkOf(chunks.at(-1)?.end ?? 0, value));
-  const ends = chunks.flatMap((chunk) => chunk.ends);
-  const head = Buffer.allocUnsafe(4 * (1 + ends.length));
-  head.writeUInt32LE(ends.length, 0);
-  for (const [i, end] of ends.entries()) head.writeUInt32LE(end, 4 * (1 + i));
-  return Buffer.concat([head, ...chunks.map(({ bytes }) => bytes)]);
+  return isHot(last) && start + lengthOf(last) === end ? { key, last } : undefined;
 }
 
 function startIn(key: string): number {
   return Number(key.slice(key.lastIndexOf('@') + 1));
-}
-
-function chunkOf(start: number, value: Buffer): Chunk {
-  const count = value.readUInt32LE(0);
-  const ends = Array.from({ length: count }, (_, i) => start + value.readUInt32LE(4 * (1 + i)));
-  const bytes = value.subarray(4 * (1 + count));
-  return { start, end: start + bytes.length, bytes, ends };
 }

@@ -2,9 +2,12 @@
 import type { KeyValues } from '../../machine/store/key-values.js';
 import { rawOf } from '../../machine/store/key-values.js';
 import { ownedCopy } from '../../proto/owned-bytes.js';
-import type { WorkItem } from './work-items.js';
+import type { Letter, WorkItem } from './work-items.js';
 import { addToTally, keyOf, replaceItem, tallyOf } from './work-items.js';
 import type { Group } from './groups.js';
+import type { Removal } from './removal.js';
+import { issuedOffset } from './stream-offsets.js';
+import type { StreamRecord } from './stream-record.js';
 import { dataPrefix } from './stream-record.js';
 
 export const letterBytesMax = 2 ** 20;
@@ -20,10 +23,10 @@ const dataKey = (group: Group, item: WorkItem): string => `${dataPrefix(group.id
 
 /** `parked` is the work item of the stream at the failed append. False if the letter would exceed a limit. */
 export function addLetter(
-  store: KeyValues,
+  { store, stamps }: Removal,
   group: Group,
   parked: WorkItem,
-  contentType: string,
+  stream: StreamRecord,
   bytes: Buffer,
 ): boolean {
   const { letters, letterBytes } = tallyOf(store, group);
@@ -33,7 +36,14 @@ export function addLetter(
     letterBytes + bytes.length > totalBytesMax
   )
     return false;
-  const letter = { contentType, end: parked.position + bytes.length };
+  const end = { position: parked.position + bytes.length, check: parked.failure?.check };
+  const data = rawOf(store);
+  const letter: Letter = {
+    contentType: stream.contentType,
+    end: end.position,
+    offsets: stamps && [issuedOffset(data, stream, parked), issuedOffset(data, stream, end)],
+    timeMs: parked.failure?.timeMs,
+  };
   const item: WorkItem = { ...parked, mark: undefined, singleUntil: undefined, letter };
   replaceItem(store, group, undefined, item);
   rawOf(store).adopt(dataKey(group, item), ownedCopy(Buffer.concat([marker, bytes])));

@@ -6,6 +6,7 @@ import { feedChange, feedOf, feedsIn, feedsKey } from './feeds.js';
 import { spellingStarts } from './groups.js';
 import { Rejected } from './rejected.js';
 import { removeAllData } from './removal.js';
+import type { StampSource } from './stamps.js';
 import type { FeedCommand, Route } from './stream-command.js';
 import { streamKey } from './stream-record.js';
 
@@ -17,6 +18,7 @@ interface FeedStep {
   readonly id: number;
   readonly timeMs: number;
   readonly changed: string[];
+  readonly stamps: StampSource | undefined;
 }
 
 /** Idempotent. */
@@ -36,7 +38,8 @@ export function applyFeed(step: FeedStep, command: FeedCommand, routes: readonly
   const hasEarlier = spellingStarts(prefix).some(
     (start) => rawOf(store).firstKey(streamKey(start)) !== undefined,
   );
-  store.set(feedsKey, [...feeds, { prefix, id, timeMs, hasEarlier } satisfies Feed]);
+  const backfill = hasEarlier && step.stamps !== undefined && { firstMs: timeMs, indexedTo: 0 };
+  store.set(feedsKey, [...feeds, { prefix, id, timeMs, hasEarlier, ...backfill } satisfies Feed]);
 }
 
 function checkNewFeed(feeds: readonly Feed[], routes: readonly Route[], prefix: string): void {

@@ -1,6 +1,6 @@
 /**
  * Removes the index entries of appends that no longer exist. Readers skip such entries, but they take space, and may have a copy
- * of deleted data.
+ * of deleted data. Those of trimmed appends leave markers (feed-gaps.ts).
  *
  * The sweep reports the chunks that it removes. A pass then examines all pages, a few with each command. It begins when the
  * removed appends amount to a quarter of the index, or else after a delay that is proportional to the index. Passes therefore
@@ -9,19 +9,23 @@
 import type { KeyValues } from '../../machine/store/key-values.js';
 import { rawOf } from '../../machine/store/key-values.js';
 import { ownedCopy } from '../../proto/owned-bytes.js';
-import type { StoredEntry } from './feed-entries.js';
-import { bytesOf, entriesIn } from './feed-entries.js';
+import type { NewEntry, StoredEntry } from './feed-entries.js';
+import { bytesOf, encodeEntries, entriesIn, entryHeadBytes, pathOf } from './feed-entries.js';
+import { noteCompacted } from './feed-gaps.js';
 import {
   indexPageBytes,
   joinPage,
   Members,
   pageAt,
+  pageBefore,
   pageFrom,
   pagePrefix,
   pagesEnd,
 } from './feed-index.js';
+import { indexDigits } from './feed-positions.js';
 import type { Feed } from './feeds.js';
 import { feedsIn, memberKey } from './feeds.js';
+import type { StampSource } from './stamps.js';
 import { dataPrefix } from './stream-record.js';
 
 /** About a hundred times as long as examining a page takes. */
@@ -50,15 +54,18 @@ function compactionOf(store: KeyValues, feed: Feed): Compaction | undefined {
 interface Step {
   readonly store: KeyValues;
   readonly timeMs: number;
+  readonly stamps: StampSource | undefined;
 }
 
 /** The sweep has removed appends of a stream, whose entries take at most `bytes`. With `isComplete`, the stream is gone. */
 export function noteSwept(
-  { store, timeMs }: Step,
+  { store, timeMs, stamps }: Step,
   id: number,
-  bytes: number,
+  sweptBytes: number,
   isComplete: boolean,
 ): void {
+  // A stream whose data was all trimmed before may have left a marker.
+  const bytes = isComplete && stamps !== undefined ? sweptBytes || entryHeadBytes : sweptBytes;
   for (const feed of feedsIn(store)) {
     const key = memberKey(store, feed, id);
     if (key === undefined) continue;
@@ -105,11 +112,13 @@ export function compactFeeds(
   }
 }
 
-/** Whether the page has the entry of an append that no longer exists, or a copy of the trimmed part of one. */
+/** Whether the page has the entry of an append that no longer exists, a copy of the trimmed part of one, or an obsolete marker. */
 export function hasRemovedData(store: KeyValues, feed: Feed, key: string): boolean {
   const members = new Members(store, feed);
-  return entriesIn(pageAt(store, key)).some(
-    (entry) => !members.has(entry) || droppedPartOf(entry, members).some((byte) => byte !== 0),
+  return entriesIn(pageAt(store, key)).some((entry) =>
+    entry.trim === undefined
+      ? !members.has(entry) || droppedPartOf(entry, members).some((byte) => byte !== 0)
+      : members.trimOf(entry) === 0,
   );
 }
 
@@ -148,14 +157,48 @@ function compactPages(
   const members = new Members(store, feed);
   let key = pageFrom(store, feed, from);
   for (let left = pagesMax; key !== undefined && left > 0; left -= 1) {
-    const page = pageAt(store, key);
-    const entries = entriesIn(page);
-    const kept = entries.filter((entry) => members.has(entry));
-    const rest =
-      kept.length === entries.length ? page : ownedCopy(Buffer.concat(kept.map(bytesOf)));
-    if (rest.length === 0 || joinPage(store, feed, key, rest)) store.delete(key);
-    else if (rest !== page) rawOf(store).adopt(key, rest);
+    const rest = compacted(store, feed, members, key);
+    if (rest.length === 0 || joinPage(store, feed, key, rest)) {
+      store.delete(key);
+      // The markers on both sides of the seam may merge.
+      const joined =
+        entriesIn(rest)[0]?.trim === undefined ? undefined : pageBefore(store, feed, key);
+      if (joined !== undefined) replacePage(store, joined, compacted(store, feed, members, joined));
+    } else replacePage(store, key, rest);
     key = pageFrom(store, feed, `${key}\0`);
   }
   return key;
+}
+
+function replacePage(store: KeyValues, key: string, page: Buffer): void {
+  if (page !== pageAt(store, key)) rawOf(store).adopt(key, page);
+}
+
+type Marker = NewEntry & { readonly trim: number };
+
+/** The page itself if nothing changes. */
+function compacted(store: KeyValues, feed: Feed, members: Members, key: string): Buffer {
+  const page = pageAt(store, key);
+  const entries = entriesIn(page);
+  if (entries.every((entry) => members.has(entry))) return page;
+  const kept: (StoredEntry | Marker)[] = [];
+  for (const entry of entries) {
+    if (members.has(entry)) kept.push(entry);
+    else if (members.trimOf(entry) > 0) kept.push(markerAfter(kept, entry, members.trimOf(entry)));
+  }
+  const keptPlaces = new Set(kept.map(indexDigits));
+  const last = entries.findLast((entry) => !keptPlaces.has(indexDigits(entry)));
+  if (last?.check !== undefined) noteCompacted(store, feed, last);
+  const pieces = kept.map((each) => ('data' in each ? encodeEntries([each]) : bytesOf(each)));
+  return ownedCopy(Buffer.concat(pieces));
+}
+
+/**
+ * Removes the markers at the end of `kept` that the new one stands for too. A marker of a later trim stays, or else it would
+ * stop a reader between the two that has passed its gap.
+ */
+function markerAfter(kept: (StoredEntry | Marker)[], entry: StoredEntry, trim: number): Marker {
+  let { stream } = entry;
+  while ((kept.at(-1)?.trim ?? Infinity) <= trim) if (kept.pop()?.stream !== stream) stream = 0;
+  return { ...entry, stream, trim, path: stream === 0 ? '' : pathOf(entry), data: undefined };
 }

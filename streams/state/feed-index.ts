@@ -8,11 +8,11 @@
 import type { KeyValues } from '../../machine/store/key-values.js';
 import { rawOf } from '../../machine/store/key-values.js';
 import type { NewEntry, StoredEntry } from './feed-entries.js';
-import { encodeEntries, entryHeadBytes, pathOf } from './feed-entries.js';
+import { encodeEntries, headBytesWith, pathOf } from './feed-entries.js';
 import type { IndexPlace } from './feed-positions.js';
 import { indexDigits } from './feed-positions.js';
 import type { Feed } from './feeds.js';
-import { feedChange, feedsCovering, intactKey, memberKey } from './feeds.js';
+import { feedChange, feedsCovering, hasShortened, intactKey, memberKey } from './feeds.js';
 import { isTiered } from './packing.js';
 import type { StreamRecord } from './stream-record.js';
 import { dataPrefix, isJson, offsetIdAt, streamAt } from './stream-record.js';
@@ -21,7 +21,7 @@ import { dataPrefix, isJson, offsetIdAt, streamAt } from './stream-record.js';
 export const indexPageBytes = 16 * 2 ** 10;
 
 /** The longest append that is copied. With tiering none is, because the index is not tiered. */
-const copiedBytesMax = 2048;
+export const copiedBytesMax = (store: KeyValues): number => (isTiered(store) ? 0 : 2048);
 
 export const pagePrefix = (feed: Feed): string => `${dataPrefix(feed.id)}p/`;
 export const pageKey = (feed: Feed, place: IndexPlace): string =>
@@ -51,6 +51,9 @@ export function pageAt(store: KeyValues, key: string): Buffer {
 export function joinPage(store: KeyValues, feed: Feed, key: string, entries: Buffer): boolean {
   const previousKey = pageBefore(store, feed, key);
   if (previousKey === undefined) return false;
+  // The pages of earlier appends are still being inserted between the two.
+  const own = feed.indexedTo === undefined ? '' : pageKey(feed, { command: feed.id, number: 0 });
+  if (previousKey < own && key > own) return false;
   const previous = pageAt(store, previousKey);
   if (previous.length + entries.length > indexPageBytes) return false;
   const joined = Buffer.allocUnsafeSlow(previous.length + entries.length);
@@ -59,32 +62,72 @@ export function joinPage(store: KeyValues, feed: Feed, key: string, entries: Buf
   return true;
 }
 
+/** Adds entries after those before their places. Returns the number of new pages. */
+export function addEntries(store: KeyValues, feed: Feed, entries: readonly NewEntry[]): number {
+  let [first, bytes, pages] = [0, 0, 0];
+  const save = (end: number): void => {
+    const part = entries.slice(first, end);
+    if (part[0] === undefined) return;
+    const [key, page] = [pageKey(feed, part[0]), encodeEntries(part)];
+    if (first === 0 && joinPage(store, feed, key, page)) return;
+    rawOf(store).adopt(key, page);
+    pages += 1;
+  };
+  for (const [index, { check, path, data }] of entries.entries()) {
+    const size = headBytesWith(check) + path.length + (data?.length ?? 0);
+    if (bytes > 0 && bytes + size > indexPageBytes) {
+      save(index);
+      [first, bytes] = [index, 0];
+    }
+    bytes += size;
+  }
+  save(entries.length);
+  return pages;
+}
+
+type Member = Pick<StreamRecord, 'start' | 'trim'>;
+
+const intact: Member = { start: 0 };
+const removed: Member = { start: Infinity };
+
 /** Finds what has become of the streams of index entries, each once. It is valid until the store changes. */
 export class Members {
   readonly #store: KeyValues;
   readonly #feed: Feed;
-  readonly #starts = new Map<number, number>();
+  readonly #known = new Map<number, Member>();
 
   constructor(store: KeyValues, feed: Feed) {
     this.#store = store;
     this.#feed = feed;
   }
 
-  /** The first position that the entry's stream still has. Infinity if it has been deleted, or has expired. */
+  /** The first position that the entry's stream still has. Infinity for a marker, or if the stream has been deleted or has expired. */
   startOf(entry: StoredEntry): number {
-    let start = this.#starts.get(entry.stream);
-    if (start === undefined) this.#starts.set(entry.stream, (start = this.#find(entry)));
-    return start;
+    return entry.trim === undefined ? this.#memberOf(entry).start : Infinity;
   }
 
   has(entry: StoredEntry): boolean {
     return this.startOf(entry) < entry.end;
   }
 
-  #find(entry: StoredEntry): number {
-    if (this.#store.has(intactKey(this.#feed, entry.stream))) return 0;
+  /** The number of a trim that is not before the one that took bytes of the entry. It is 0 if there is no gap to report. */
+  trimOf(entry: StoredEntry): number {
+    if (entry.stream === 0) return hasShortened(this.#store, this.#feed) ? (entry.trim ?? 0) : 0;
+    const member = this.#memberOf(entry);
+    if (member === removed || member.start <= entry.end - entry.length) return 0;
+    return entry.trim ?? member.trim ?? 0;
+  }
+
+  #memberOf(entry: StoredEntry): Member {
+    let member = this.#known.get(entry.stream);
+    if (member === undefined) this.#known.set(entry.stream, (member = this.#find(entry)));
+    return member;
+  }
+
+  #find(entry: StoredEntry): Member {
+    if (this.#store.has(intactKey(this.#feed, entry.stream))) return intact;
     const stream = streamAt(this.#store, pathOf(entry));
-    return stream?.id === entry.stream && !stream.isGone ? stream.start : Infinity;
+    return stream?.id === entry.stream && !stream.isGone ? stream : removed;
   }
 }
 
@@ -117,7 +160,7 @@ export class FeedWriter {
         store.set(intactKey(feed, id), position);
       const entries = this.#entries.get(feed) ?? [];
       if (entries.length === 0) this.#entries.set(feed, entries);
-      this.#copiedBytesMax ??= isTiered(store) ? 0 : copiedBytesMax;
+      this.#copiedBytesMax ??= copiedBytesMax(store);
       entries.push({
         command: this.#command,
         timeMs: this.#timeMs,
@@ -127,6 +170,7 @@ export class FeedWriter {
         length: bytes.length,
         number: entries.length + 1,
         isJson: isJson(stream.contentType),
+        check: stream.tailCheck,
         path,
         data: bytes.length <= this.#copiedBytesMax ? bytes : undefined,
       });
@@ -135,25 +179,8 @@ export class FeedWriter {
 
   save(changed: string[]): void {
     for (const [feed, entries] of this.#entries) {
-      let [first, bytes] = [0, 0];
-      for (const [index, { path, data }] of entries.entries()) {
-        const size = entryHeadBytes + path.length + (data?.length ?? 0);
-        if (bytes > 0 && bytes + size > indexPageBytes) {
-          this.#savePage(feed, entries.slice(first, index), first);
-          [first, bytes] = [index, 0];
-        }
-        bytes += size;
-      }
-      this.#savePage(feed, entries.slice(first), first);
+      this.addedPages += addEntries(this.#store, feed, entries);
       changed.push(feedChange(feed.prefix));
     }
-  }
-
-  #savePage(feed: Feed, entries: readonly NewEntry[], skipped: number): void {
-    const key = pageKey(feed, { command: this.#command, number: skipped + 1 });
-    const page = encodeEntries(entries);
-    if (skipped === 0 && joinPage(this.#store, feed, key, page)) return;
-    rawOf(this.#store).adopt(key, page);
-    this.addedPages += 1;
   }
 }

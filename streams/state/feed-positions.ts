@@ -1,6 +1,8 @@
 /**
  * The places in a feed, and the positions that name them. A position has only digits and lowercase letters, so that it sorts
- * alike in every collation of a database. It ends with a checksum of the feed and the lineage, which does not affect the order.
+ * alike in every collation of a database. The place is followed by a checksum of the feed and the lineage, `s` with the check of
+ * the append if it has one (stamps.ts), and `t` with 16 digits while it has a horizon (feed-gaps.ts). None of these affects the
+ * order of different places.
  *
  * | place                                     | position before the checksum                             |
  * | ----------------------------------------- | -------------------------------------------------------- |
@@ -11,6 +13,7 @@ import { crc32 } from 'node:zlib';
 import type { Feed } from './feeds.js';
 import type { Lineages } from './lineages.js';
 import { shiftOf } from './lineages.js';
+import { checkDigits, checkPattern, parseCheck } from './stamps.js';
 import { padded } from './stream-record.js';
 
 /** After the data of the stream at `path` up to `end`, and after all streams with lower paths. */
@@ -28,20 +31,40 @@ export interface IndexPlace {
 /** A data directory that is reverted to a copy reuses the ids of commands, but not their times. */
 export interface TimedPlace extends IndexPlace {
   readonly timeMs: number;
+  /** Set if the place is after a stamped append. */
+  readonly check?: number | undefined;
 }
 
 export type Place = EarlierPlace | TimedPlace;
 
+/** The numbers of trims follow the log's time, so a history that was reverted to a copy does not repeat them. */
+export const trimsPerMs = 1000;
+
 export const feedStart: EarlierPlace = { path: '', end: 0 };
 
-/** After all earlier appends, and before the index. */
-export const indexStart = ({ id, timeMs }: Feed): TimedPlace => ({
-  command: id,
-  number: 0,
-  timeMs,
-});
+/** After all appends that the index lacks. */
+export function indexStart({ id, timeMs, firstMs }: Feed): TimedPlace {
+  return { command: firstMs === undefined ? id : 0, number: 0, timeMs: firstMs ?? timeMs };
+}
 
-const pattern = /^(?:0((?:[1-9a-f][\da-f]){0,1024})0(\d{16})|1(\d{16})(\d{6})(\d{16}))[\da-f]{8}$/;
+const pattern = new RegExp(
+  String.raw`^(?:0((?:[1-9a-f][\da-f]){0,1024})0(\d{16})[\da-f]{8}|1(\d{16})(\d{6})(\d{16})[\da-f]{8}(?:s(${checkPattern}))?)(?:t(\d{16}))?$`,
+);
+
+/** What a position says, whichever feed has issued it. */
+export function readPosition(position: string): { place: Place; horizon: number } {
+  const [, path, end, command, number, timeMs, check, horizon = 0] = pattern.exec(position) ?? [];
+  const place: Place =
+    path === undefined
+      ? {
+          command: Number(command),
+          number: Number(number),
+          timeMs: Number(timeMs),
+          check: parseCheck(check),
+        }
+      : { path: Buffer.from(path, 'hex').toString(), end: Number(end) };
+  return { place, horizon: Number(horizon) };
+}
 
 /** They sort like the places. */
 export function indexDigits({ command, number }: IndexPlace): string {
@@ -74,25 +97,28 @@ export class FeedPositions {
     this.#lineages = lineages;
   }
 
-  format(place: Place): string {
+  format(place: Place, horizon = 0): string {
+    // No trim up to the horizon can have removed a later append.
+    const hasHorizon = horizon > 0 && ('path' in place || place.timeMs * trimsPerMs <= horizon);
+    return hasHorizon ? `${this.#formatPlace(place)}t${padded(horizon)}` : this.#formatPlace(place);
+  }
+
+  /** False for a position of another feed, or of a command that this history lacks. */
+  hasIssued(position: string): boolean {
+    const { place } = readPosition(position);
+    const isKnown = 'path' in place || shiftOf(this.#lineages, place.command) !== undefined;
+    return isKnown && position.startsWith(this.#formatPlace(place));
+  }
+
+  #formatPlace(place: Place): string {
     if ('path' in place) {
       const path = Buffer.from(place.path).toString('hex');
       return `0${path}0${padded(place.end)}${this.#checksum(this.#feed.id)}`;
     }
-    const { timeMs } = place;
+    const { timeMs, check } = place;
     if (timeMs !== this.#time.timeMs) this.#time = { timeMs, digits: padded(timeMs) };
-    return `1${indexDigits(place)}${this.#time.digits}${this.#checksum(place.command)}`;
-  }
-
-  /** Undefined for a position of another feed, or of a command that this history lacks. */
-  parse(position: string): Place | undefined {
-    const [, path, end, command, number, timeMs] = pattern.exec(position) ?? [];
-    const place: Place =
-      path === undefined
-        ? { command: Number(command), number: Number(number), timeMs: Number(timeMs) }
-        : { path: Buffer.from(path, 'hex').toString(), end: Number(end) };
-    const isKnown = 'path' in place || shiftOf(this.#lineages, place.command) !== undefined;
-    return isKnown && this.format(place) === position ? place : undefined;
+    const text = `1${indexDigits(place)}${this.#time.digits}${this.#checksum(place.command)}`;
+    return check === undefined ? text : `${text}s${checkDigits(check)}`;
   }
 
   #checksum(command: number): string {

@@ -7,6 +7,7 @@ import type { StreamData } from './chunks.js';
 import { chunksBackward, chunksBetween } from './chunks.js';
 import type { NewEntry, StoredEntry } from './feed-entries.js';
 import { entriesIn, hasData, pathOf } from './feed-entries.js';
+import { mayBeCompacted } from './feed-gaps.js';
 import { Members, pageAt, pageBefore, pageFrom, pageKey, pagesEnd } from './feed-index.js';
 import type { EarlierPlace, IndexPlace, Place, TimedPlace } from './feed-positions.js';
 import { feedStart, indexStart, isAfter } from './feed-positions.js';
@@ -14,7 +15,7 @@ import type { Feed } from './feeds.js';
 import { memberKey } from './feeds.js';
 import { covers, spellingStarts } from './groups.js';
 import type { StreamRecord } from './stream-record.js';
-import { isJson, offsetIdAt, streamKey } from './stream-record.js';
+import { isJson, offsetIdAt, streamKey, unstampedEnd } from './stream-record.js';
 
 export interface Walk {
   readonly store: KeyValues;
@@ -31,6 +32,8 @@ export interface Visit {
 export interface ForwardVisit extends Visit {
   /** The append before the place, if it exists. Only a stored entry has its data. */
   readonly entry?: StoredEntry | NewEntry | undefined;
+  /** Set if bytes since the previous visit were trimmed, by a trim with at most this number. */
+  readonly trim?: number | undefined;
 }
 
 interface Member {
@@ -50,15 +53,13 @@ export function* walkForward(walk: Walk, after: Place): Generator<ForwardVisit, 
   for (const entry of entriesAfter(walk, 'path' in after ? indexStart(feed) : after)) {
     const start = members.startOf(entry);
     const length = Math.min(entry.length, entry.end - start);
-    if (length <= 0) yield { place: entry, isQuick: false };
-    else if (length === entry.length && hasData(entry))
+    if (length === entry.length && hasData(entry)) {
       yield { place: entry, entry, isQuick: start === 0 };
-    else
-      yield {
-        place: entry,
-        entry: { ...entry, length, path: pathOf(entry), data: undefined },
-        isQuick: false,
-      };
+      continue;
+    }
+    const rest =
+      length > 0 ? { ...entry, length, path: pathOf(entry), data: undefined } : undefined;
+    yield { place: entry, entry: rest, trim: members.trimOf(entry), isQuick: false };
   }
 }
 
@@ -70,14 +71,18 @@ function* earlierAppends(
   const { path, stream } = member;
   const [first, last] = earlierRange(walk, member);
   let from = path === after.path ? Math.max(first, after.end) : first;
+  const gapEnd = Math.min(first, last);
+  if (gapEnd > Math.max(stream.source?.cut ?? 0, path === after.path ? after.end : 0))
+    yield { place: { path, end: gapEnd }, trim: stream.trim, isQuick: true };
   if (from >= last) yield { place: { path, end: Number.MAX_SAFE_INTEGER }, isQuick: false };
-  const { timeMs } = walk.feed;
+  const { timeMs } = indexStart(walk.feed);
   const shared = {
     command: 0,
     number: 0,
     timeMs,
     stream: stream.id,
     isJson: isJson(stream.contentType),
+    check: undefined,
     path,
     data: undefined,
   };
@@ -124,14 +129,15 @@ export function feedEnd({ store, feed }: Walk): TimedPlace {
   return (key === undefined ? undefined : entriesIn(pageAt(store, key)).at(-1)) ?? indexStart(feed);
 }
 
-/** The place before the first append at or after a time. Earlier appends count as made when the feed was added. */
+/** The place before the first append at or after a time. Those that the index lacks count as made at its start. */
 export function placeSince(walk: Walk, timeMs: number): Place {
-  if (timeMs <= walk.feed.timeMs) return feedStart;
+  const start = indexStart(walk.feed);
+  if (timeMs <= start.timeMs) return feedStart;
   const firstFrom = (command: number): StoredEntry | undefined =>
     entriesAfter(walk, { command, number: 0 }).next().value ?? undefined;
   const end = feedEnd(walk);
   // The log's time never decreases, so the ids can be bisected.
-  let [low, high] = [walk.feed.id, end.command + 1];
+  let [low, high] = [start.command, end.command + 1];
   while (low < high) {
     const middle = low + Math.floor((high - low) / 2);
     if ((firstFrom(middle)?.timeMs ?? Infinity) >= timeMs) high = middle;
@@ -141,10 +147,14 @@ export function placeSince(walk: Walk, timeMs: number): Place {
   return first === undefined ? end : placeBefore(first);
 }
 
-/** Whether a read that resumes at the place would skip an append that was made after the place was issued. */
-export function skipsLaterAppend(walk: Walk, place: TimedPlace): boolean {
+/** Whether the place was issued in a history that the index lacks, after the data directories were reverted to copies. */
+export function isLostPlace(walk: Walk, place: TimedPlace): boolean {
   const [last] = entriesUpTo(walk, place);
-  return last !== undefined && last.timeMs > place.timeMs;
+  // A read that resumed at the place would skip an append that was made later.
+  if (last !== undefined && last.timeMs > place.timeMs) return true;
+  if (place.check === undefined) return false;
+  if (last !== undefined && !isAfter(place, last)) return last.check !== place.check;
+  return !mayBeCompacted(walk.store, walk.feed, place);
 }
 
 function placeBefore({ command, number, timeMs }: StoredEntry): TimedPlace {
@@ -183,10 +193,11 @@ function* earlierStreams(
   }
 }
 
-/** What remains of a stream's own data from before the feed. What a fork has inherited belongs to its source. */
+/** What remains of a stream's own data that the index lacks. What a fork has inherited belongs to its source. */
 function earlierRange({ store, feed }: Walk, { path, stream }: Member): [number, number] {
   if (stream.id > feed.id || stream.isGone || !covers(feed, path)) return [0, 0];
+  const first = Math.max(stream.start, stream.source?.cut ?? 0);
+  if (feed.firstMs !== undefined) return [first, unstampedEnd(stream)];
   const key = memberKey(store, feed, stream.id);
-  const tail = (key === undefined ? undefined : store.get<number>(key)) ?? stream.tail;
-  return [Math.max(stream.start, stream.source?.cut ?? 0), tail];
+  return [first, (key === undefined ? undefined : store.get<number>(key)) ?? stream.tail];
 }

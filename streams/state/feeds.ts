@@ -7,11 +7,13 @@
  * | `data/FEED/p/PLACE` | a page of the index (feed-index.ts)                                     |
  * | `data/FEED/s/ID`    | for a stream in the index, the position of its first indexed append     |
  * | `data/FEED/t/ID`    | the same, in place of that key, once the stream is trimmed or removed   |
+ * | `data/FEED/k`       | the number of the last trim (feed-gaps.ts)                              |
+ * | `data/FEED/h`       | the last place whose entry compaction has removed (feed-gaps.ts)        |
  * | `data/FEED/g`       | the state of the index's compaction (feed-compaction.ts)                |
  *
  * All keys are in memory, so a reader learns without the disk that a stream is intact. FEED is an id like that of a stream, so
- * the keys of a removed feed are swept like a stream's data. Adding a feed scans nothing: readers take the earlier appends from the
- * streams themselves.
+ * the keys of a removed feed are swept like a stream's data. Adding a feed scans nothing. The first reader has the earlier appends
+ * indexed (feed-backfill.ts), and readers take those that have no stamp from the streams themselves.
  */
 import type { KeyValues } from '../../machine/store/key-values.js';
 import { rawOf } from '../../machine/store/key-values.js';
@@ -27,8 +29,12 @@ export interface Feed {
   /** The id of the command that added the feed. Streams with a lower one may have earlier appends. */
   readonly id: number;
   readonly timeMs: number;
-  /** False if no stream can have earlier appends, which saves readers a pass over all streams. */
+  /** False if the index has all appends, which saves readers a pass over all streams. */
   readonly hasEarlier: boolean;
+  /** Machine version 8: set if the index includes appends from before the feed. None of them is older than this. */
+  readonly firstMs?: number | undefined;
+  /** Machine version 8: set until all those appends are indexed. The index has the ones before this place. */
+  readonly indexedTo?: number | undefined;
 }
 
 export function feedsIn(store: KeyValues): readonly Feed[] {
@@ -50,7 +56,13 @@ export function feedChange(prefix: string): string {
 
 export const intactKey = (feed: Feed, id: number): string =>
   `${dataPrefix(feed.id)}s/${padded(id)}`;
-const shortenedKey = (feed: Feed, id: number): string => `${dataPrefix(feed.id)}t/${padded(id)}`;
+const shortenedPrefix = (feed: Feed): string => `${dataPrefix(feed.id)}t/`;
+const shortenedKey = (feed: Feed, id: number): string => shortenedPrefix(feed) + padded(id);
+
+/** Whether any stream in the index is trimmed, or removed and not swept yet. */
+export function hasShortened(store: KeyValues, feed: Feed): boolean {
+  return rawOf(store).firstKey(shortenedPrefix(feed)) !== undefined;
+}
 
 /** Undefined if the index never had an append of the stream, or the stream has been swept. */
 export function memberKey(store: KeyValues, feed: Feed, id: number): string | undefined {

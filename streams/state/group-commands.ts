@@ -131,7 +131,7 @@ function resolveFailures(step: GroupStep, change: ResolveFailures): void {
     const ready = retried(item, timeMs);
     if (change.action === 'retry') replaceItem(store, group, item, ready);
     else if (item.letter !== undefined) removeLetter(store, group, item);
-    else acknowledge(step, group, item, skipped(ready, item.failure?.end ?? position));
+    else acknowledge(step, group, item, skipped(ready));
   }
 }
 
@@ -146,9 +146,9 @@ export function scan(step: GroupStep, group: Group): void {
       const path = key.slice(streamKey('').length);
       if (left === 0) return writeGroup(store, group.name, { ...group, scanFrom: path });
       left -= 1;
-      const position = firstOwed(step, group, stream);
-      if (covers(group, path) && !stream.isGone && position < stream.tail)
-        replaceItem(store, group, undefined, newItem(path, stream.id, position, timeMs));
+      const first = firstOwed(step, group, stream);
+      if (covers(group, path) && !stream.isGone && first.position < stream.tail)
+        replaceItem(store, group, undefined, newItem(path, stream.id, first, timeMs));
     }
   }
   writeGroup(store, group.name, { ...group, scanFrom: undefined });

@@ -28,6 +28,8 @@ export interface Settlement {
   readonly outcome: 'renew' | 'release' | 'park';
   /** Everything before it is acknowledged. */
   readonly position: number;
+  /** Machine version 8: the check at the position, if that has moved. */
+  readonly check?: number | undefined;
   /** Delivery attempts of the append that starts at `position`. */
   readonly attempts: number;
   /** With `release`, the backoff. */
@@ -152,7 +154,8 @@ function settled(
 ): WorkItem {
   const { outcome, position, attempts, delayMs = 0 } = settlement;
   const failure = settlement.failure ?? (position === item.position ? item.failure : undefined);
-  const advanced = { ...item, position, failure, attempts };
+  const { check } = position === item.position ? item : settlement;
+  const advanced = { ...item, position, check, failure, attempts };
   if (outcome === 'renew') return leased(step, advanced, item.fence, command);
   const dueMs = step.timeMs + delayMs;
   return outcome === 'park' ? parked(advanced, dueMs) : released(advanced, dueMs);
@@ -172,11 +175,9 @@ function settle(
   } else if (before.removedTail !== undefined) {
     if (after.fence !== undefined) replaceItem(store, group, before, after);
     else dropItem(step, group, before, before.removedTail - after.position);
-  } else if (
-    letter.length > 0 &&
-    addLetter(store, group, after, streamOf(store, before).contentType, letter)
-  ) {
-    acknowledge(step, group, before, skipped(after, after.position + letter.length));
+  } else if (letter.length > 0 && addLetter(step, group, after, streamOf(store, before), letter)) {
+    const position = after.position + letter.length;
+    acknowledge(step, group, before, { ...skipped(after), position });
   } else acknowledge(step, group, before, after);
 }
 
@@ -243,7 +244,7 @@ function resumed(
     ...item,
     position,
     mark: item.mark ?? [tail, timeMs],
-    ...(missedBytes > 0 && { attempts: noAttempts, failure: undefined }),
+    ...(missedBytes > 0 && { check: stream.startCheck, attempts: noAttempts, failure: undefined }),
   };
   if (item.fence === undefined || item.position < (item.singleUntil ?? 0)) return next;
   const singleUntil = Math.min(tail, position + leaseBytesMax);

@@ -4,8 +4,9 @@ import type { WorkItem } from './work-items.js';
 import { addToTally, itemAt, replaceItem } from './work-items.js';
 import type { Group } from './groups.js';
 import { groupsCovering, hasScanned } from './groups.js';
+import type { Point } from './stamps.js';
 import type { StreamRecord } from './stream-record.js';
-import { padded } from './stream-record.js';
+import { padded, startOf } from './stream-record.js';
 
 interface Step {
   readonly store: KeyValues;
@@ -22,9 +23,11 @@ export function addMissed(step: Step, group: Group, missedBytes: number): void {
  * Where a group starts in a stream that its scan finds. What a fork has inherited belongs to its source. From version 4
  * on, a stream that is younger than the group is owed from its beginning, so a trim before the scan counts as missed.
  */
-export function firstOwed(step: Step, group: Group, stream: StreamRecord): number {
+export function firstOwed(step: Step, group: Group, stream: StreamRecord): Point {
   const isYounger = step.isLimitsVersion && stream.id > group.id;
-  return Math.max(isYounger ? 0 : stream.start, stream.source?.cut ?? 0);
+  const { cut = 0, check } = stream.source ?? {};
+  const isStart = cut === stream.start || (cut < stream.start && !isYounger);
+  return isStart ? startOf(stream) : { position: cut, check };
 }
 
 /** The stream is deleted or has expired. From version 4 on, a leased work item stays until its worker has reported. */
@@ -36,7 +39,7 @@ export function noteRemoval(step: Step, path: string, stream: StreamRecord): voi
     const item = itemAt(store, group, padded(id));
     if (item === undefined) {
       if (isLimitsVersion && !hasScanned(group, path))
-        addMissed(step, group, tail - firstOwed(step, group, stream));
+        addMissed(step, group, tail - firstOwed(step, group, stream).position);
     } else if (isLimitsVersion && item.fence !== undefined)
       replaceItem(store, group, item, { ...item, removedTail: tail });
     else dropItem(step, group, item, tail - item.position);

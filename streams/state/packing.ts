@@ -5,7 +5,8 @@
 import { crc32 } from 'node:zlib';
 import type { KeyValues } from '../../machine/store/key-values.js';
 import { rawOf } from '../../machine/store/key-values.js';
-import { chunkKey, chunkStartFrom, streamBytesIn } from './chunks.js';
+import { streamBytesIn } from './chunk-format.js';
+import { chunkKey, chunkStartFrom } from './chunks.js';
 import { addExtent, removeData } from './extents.js';
 import type { PackCommand, PackItem } from './stream-command.js';
 import type { StreamRecord } from './stream-record.js';
@@ -75,8 +76,11 @@ export function applyPack(
     addExtent(store, chunkKey(id, from), { streamBytes: to - from, pack, at, length, checksum });
     freed += Math.max(0, to - hotStart(stream));
     if (to <= (stream.packed ?? 0)) continue;
-    const packedTail = to === stream.tail ? to : stream.packedTail;
-    store.set(streamKey(path), { ...stream, packed: to, packedTail } satisfies StreamRecord);
+    const { tail, tailCheck } = stream;
+    const packedTail = to === tail ? to : stream.packedTail;
+    const check = to === tail && tailCheck !== undefined && { packedCheck: tailCheck };
+    const packed: StreamRecord = { ...stream, packed: to, packedTail, ...check };
+    store.set(streamKey(path), packed);
   }
   return freed;
 }

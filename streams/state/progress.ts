@@ -6,9 +6,9 @@ import { itemAt, replaceItem } from './work-items.js';
 import type { Group } from './groups.js';
 import { groupsCovering, hasScanned } from './groups.js';
 import type { Removal } from './removal.js';
-import { removeShortBeginning } from './removal.js';
+import { removeShortBeginning, trimmedTo } from './removal.js';
 import type { StreamRecord } from './stream-record.js';
-import { activeStreamAt, padded, writeActiveStream } from './stream-record.js';
+import { activeStreamAt, padded, tailOf, writeActiveStream } from './stream-record.js';
 
 interface Step extends Removal {
   readonly changed: string[];
@@ -38,12 +38,11 @@ export function trimAcknowledged(step: Step, path: string, stream: StreamRecord)
   const { store, changed } = step;
   const groups = groupsCovering(store, path);
   if (!groups.some(({ trim }) => trim) || !groups.every((group) => hasScanned(group, path))) return;
-  const positions = groups.map(
-    (group) => itemAt(store, group, padded(stream.id))?.position ?? stream.tail,
-  );
-  const start = Math.min(...positions);
-  if (start <= stream.start) return;
-  const trimmed = { ...stream, start };
+  const start = groups
+    .map((group) => itemAt(store, group, padded(stream.id)) ?? tailOf(stream))
+    .reduce((lowest, point) => (point.position < lowest.position ? point : lowest));
+  if (start.position <= stream.start) return;
+  const trimmed = trimmedTo(step, path, stream, start);
   writeActiveStream(store, path, trimmed);
   removeShortBeginning(step, trimmed);
   changed.push(path);

@@ -8,7 +8,7 @@
  */
 import { identifyAcrossCopies } from '../../proto/copies.js';
 import type { StreamRecord } from './stream-record.js';
-import { offsetToken } from './stream-record.js';
+import { offsetToken, tailOf } from './stream-record.js';
 
 /** The state of a producer, as reported in the headers of a response. */
 export interface ProducerReply {
@@ -33,6 +33,7 @@ export type Rejection =
   | 'STREAM_CLOSED'
   | 'OFFSET_TRIMMED'
   | 'HISTORY_CHANGED'
+  | 'WRONG_CLUSTER'
   | 'CONDITION_FAILED'
   | 'ENTRY_TOO_LARGE'
   | 'UNSUPPORTED_ENCODING'
@@ -52,6 +53,8 @@ export interface Reply<Stream = StreamRecord> {
   /** For a fork or a restored stream, the offset at its tail, which may have another id than the stream. */
   readonly forkOffset?: string | undefined;
   readonly producer?: ProducerReply | undefined;
+  /** For OFFSET_TRIMMED in a feed, the position that continues after the gap. */
+  readonly position?: string;
   /** The command had no effect, and must be submitted again with a resolved position. */
   readonly needsPosition?: true;
 }
@@ -61,7 +64,7 @@ export type Accepted = Reply & { readonly code: Acceptance };
 /** What the caller of a write uses of its stream. */
 export type StreamEnd = Pick<
   StreamRecord,
-  'id' | 'contentType' | 'tail' | 'isClosed' | 'error' | 'sequence' | 'usedMs'
+  'id' | 'contentType' | 'tail' | 'isClosed' | 'error' | 'sequence' | 'usedMs' | 'tailCheck'
 >;
 
 /** The result of a write. */
@@ -70,8 +73,8 @@ export type Written = Reply<StreamEnd> & { readonly code: Acceptance };
 /** Omits the other fields of the stream. Sessions store the result, so its fields and their order are a format. */
 export function briefOf({ code, stream, forkOffset, producer }: Written): Written {
   if (stream === undefined) return { code, producer };
-  const { id, contentType, tail, isClosed, error, sequence, usedMs } = stream;
-  const end = { id, contentType, tail, isClosed, error, sequence, usedMs } as StreamEnd;
+  const { id, contentType, tail, isClosed, error, sequence, usedMs, tailCheck } = stream;
+  const end = { id, contentType, tail, isClosed, error, sequence, usedMs, tailCheck } as StreamEnd;
   return { code, stream: end, forkOffset, producer };
 }
 
@@ -111,5 +114,5 @@ export function unlessRemoved(error: unknown): undefined {
 
 /** The offset at the stream's tail after the request; empty if the reply has no stream. */
 export function tailOffset({ stream, forkOffset }: Reply<StreamEnd>): string {
-  return forkOffset ?? (stream === undefined ? '' : offsetToken(stream, stream.tail));
+  return forkOffset ?? (stream === undefined ? '' : offsetToken(stream, tailOf(stream)));
 }

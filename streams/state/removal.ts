@@ -3,13 +3,15 @@ import type { KeyValues } from '../../machine/store/key-values.js';
 import { rawOf } from '../../machine/store/key-values.js';
 import { chunkEnd, chunkKey, chunkPrefix } from './chunks.js';
 import { removeData } from './extents.js';
+import { noteTrim } from './feed-gaps.js';
 import { noteShortened } from './feeds.js';
 import { noteRemoval } from './missed-data.js';
 import { withinLimits } from './retention.js';
 import type { Range } from './shared-ranges.js';
 import { neededFrom, sharedKey } from './shared-ranges.js';
+import type { Point, StampSource } from './stamps.js';
 import type { StreamRecord } from './stream-record.js';
-import { ageDeadlineMs, deadlineMs, padded, streamAt, streamKey } from './stream-record.js';
+import { ageDeadlineMs, deadlineMs, padded, streamAt, streamKey, tailOf } from './stream-record.js';
 
 /** More than a lease of a consumer group usually covers. */
 const shortChunksMax = 64;
@@ -25,6 +27,26 @@ export interface Removal {
   readonly timeMs: number;
   /** False while commands from before machine version 4 are replayed. */
   readonly isLimitsVersion: boolean;
+  /** Undefined before machine version 8. */
+  readonly stamps: StampSource | undefined;
+}
+
+/** The stream with a later start. The caller writes the result, and calls `removeBeginning`. */
+export function trimmedTo(
+  step: Removal,
+  path: string,
+  stream: StreamRecord,
+  start: Point,
+): StreamRecord {
+  const trim = step.stamps && noteTrim(step.store, path, step.timeMs);
+  return trim === undefined ? startingAt(stream, start) : { ...startingAt(stream, start), trim };
+}
+
+/** Adds no undefined field; see `writeActiveStream`. */
+function startingAt(stream: StreamRecord, { position, check }: Point): StreamRecord {
+  return check === undefined
+    ? { ...stream, start: position }
+    : { ...stream, start: position, startCheck: check };
 }
 
 /** Removes the stream, or hides it while it has forks. A hidden stream is removed with its last fork. */
@@ -35,7 +57,10 @@ export function removeStream(step: Removal, path: string, stream: StreamRecord):
   // A stream from before version 4 has no `dueMs`. If it was used since, its key stays until that is due.
   if (isLimitsVersion) store.delete(dueKey(stream.dueMs ?? deadlineMs(stream), stream.id));
   if (stream.forks > 0) {
-    const gone = { ...stream, isGone: true, start: isLimitsVersion ? stream.tail : stream.start };
+    const gone = {
+      ...(isLimitsVersion ? startingAt(stream, tailOf(stream)) : stream),
+      isGone: true,
+    };
     store.set(streamKey(path), gone satisfies StreamRecord);
     removeBeginning(step, gone);
     return;
@@ -106,9 +131,12 @@ export function enforceLimits(
   stream: StreamRecord,
   timeMs: number,
 ): StreamRecord {
-  const limited = withinLimits(step.store, stream, timeMs);
-  if (limited === stream) return stream;
-  if (limited.start > stream.start) removeBeginning(step, limited);
+  const retained = withinLimits(step.store, stream, timeMs);
+  if (retained === undefined) return stream;
+  const marked = { ...stream, marks: retained.marks };
+  if (retained.start.position === stream.start) return scheduled(step.store, path, marked);
+  const limited = trimmedTo(step, path, marked, retained.start);
+  removeBeginning(step, limited);
   return scheduled(step.store, path, limited);
 }
 

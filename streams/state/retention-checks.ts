@@ -4,6 +4,7 @@ import type { KeyValues } from '../../machine/store/key-values.js';
 import { boundPrefixes } from './bindings.js';
 import { Rejected } from './rejected.js';
 import { marksUpTo } from './retention.js';
+import type { Point } from './stamps.js';
 import type { CreateCommand } from './stream-command.js';
 import { isLimit, limitsMax } from './stream-limits.js';
 import type { Limits, StreamRecord } from './stream-record.js';
@@ -14,7 +15,7 @@ export function initialLimits(
   store: KeyValues,
   command: CreateCommand,
   contentType: string,
-  source: { readonly stream: StreamRecord; readonly cut: number } | undefined,
+  source: { readonly stream: StreamRecord; readonly cut: Point } | undefined,
 ): Pick<StreamRecord, keyof Limits | 'marks'> {
   const limits = source?.stream ?? command;
   if (!hasLimits(limits)) return {};

@@ -7,26 +7,47 @@
  * data, and uses a mark only where that is tiered.
  */
 import type { KeyValues } from '../../machine/store/key-values.js';
+import { rawOf } from '../../machine/store/key-values.js';
 import { endInChunk } from './chunks.js';
 import { ColdData } from './extents.js';
+import type { Point } from './stamps.js';
 import { appendEndFrom } from './stream-page.js';
 import type { Mark, StreamRecord } from './stream-record.js';
+import { startOf, tailOf } from './stream-record.js';
 
 export const marksPerLimit = 16;
 
-/** The stream without the appends that exceed its limits, after noting any data that was added at `timeMs`. */
-export function withinLimits(store: KeyValues, stream: StreamRecord, timeMs: number): StreamRecord {
-  if (stream.marks === undefined) return stream;
+/** What a stream keeps within its limits. */
+export interface Retained {
+  readonly start: Point;
+  readonly marks: readonly Mark[];
+}
+
+/** Notes any data that was added at `timeMs`. Undefined if the stream has no limits, or nothing changes. */
+export function withinLimits(
+  store: KeyValues,
+  stream: StreamRecord,
+  timeMs: number,
+): Retained | undefined {
+  if (stream.marks === undefined) return undefined;
   const marks = withTail(stream, stream.marks, timeMs);
   const { maxBytes = Infinity, maxAgeSeconds = Infinity } = stream;
-  const aged = marks.findLast(([, atMs]) => atMs + maxAgeSeconds * 1000 <= timeMs)?.[0] ?? 0;
-  const young = Math.max(stream.start, aged);
+  const aged = marks.findLast(([, atMs]) => atMs + maxAgeSeconds * 1000 <= timeMs);
+  const young = aged !== undefined && aged[0] > stream.start ? pointAt(aged) : startOf(stream);
   const lowest = stream.tail - maxBytes;
-  const start = lowest > young ? boundaryFrom(store, stream, marks, lowest) : young;
-  const kept = (marks[0]?.[0] ?? Infinity) > start ? marks : marks.filter(([end]) => end > start);
-  return start === stream.start && kept === stream.marks
-    ? stream
-    : { ...stream, start, marks: kept };
+  const start = lowest > young.position ? boundaryFrom(store, stream, marks, lowest) : young;
+  const { position } = start;
+  const kept =
+    (marks[0]?.[0] ?? Infinity) > position ? marks : marks.filter(([end]) => end > position);
+  return position === stream.start && kept === stream.marks ? undefined : { start, marks: kept };
+}
+
+function pointAt([position, , check]: Mark): Point {
+  return { position, check };
+}
+
+function markAt({ position, check }: Point, timeMs: number): Mark {
+  return check === undefined ? [position, timeMs] : [position, timeMs, check];
 }
 
 function withTail(stream: StreamRecord, marks: readonly Mark[], timeMs: number): readonly Mark[] {
@@ -41,7 +62,8 @@ function withTail(stream: StreamRecord, marks: readonly Mark[], timeMs: number):
     tail - (marks.at(-2)?.[0] ?? start) <= maxBytes &&
     isNear(last[0], tail, maxBytes) &&
     isNear(last[1], timeMs, maxAgeSeconds * 1000);
-  return joins ? marks.with(-1, [tail, timeMs]) : [...marks, [tail, timeMs]];
+  const mark = markAt(tailOf(stream), timeMs);
+  return joins ? marks.with(-1, mark) : [...marks, mark];
 }
 
 /** The end of an append at or after the position. */
@@ -50,18 +72,19 @@ function boundaryFrom(
   stream: StreamRecord,
   marks: readonly Mark[],
   position: number,
-): number {
+): Point {
   try {
-    return endInChunk(store, stream.id, position) ?? appendEndFrom(store, stream, position);
+    return endInChunk(store, stream.id, position) ?? appendEndFrom(rawOf(store), stream, position);
   } catch (error) {
     if (!(error instanceof ColdData)) throw error;
-    return marks.find(([end]) => end >= position)?.[0] ?? stream.tail;
+    const mark = marks.find(([end]) => end >= position);
+    return mark === undefined ? tailOf(stream) : pointAt(mark);
   }
 }
 
 /** What a fork inherits keeps its age. */
-export function marksUpTo({ marks = [], start }: StreamRecord, cut: number): Mark[] {
-  const across = marks.find(([end]) => end >= cut);
-  if (across === undefined || cut === start) return [];
-  return [...marks.filter(([end]) => end < cut), [cut, across[1]]];
+export function marksUpTo({ marks = [], start }: StreamRecord, cut: Point): Mark[] {
+  const across = marks.find(([end]) => end >= cut.position);
+  if (across === undefined || cut.position === start) return [];
+  return [...marks.filter(([end]) => end < cut.position), markAt(cut, across[1])];
 }

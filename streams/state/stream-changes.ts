@@ -3,10 +3,11 @@
  * order matters to clients: the retry of a request that succeeded must learn that, and not what has happened since.
  */
 import type { KeyValues } from '../../machine/store/key-values.js';
+import { rawOf } from '../../machine/store/key-values.js';
 import { LogLogError } from '../../proto/errors.js';
 import { inheritCheckpoint } from './checkpoints.js';
 import { appendBytes } from './chunks.js';
-import { positionFor } from './command-positions.js';
+import { pointFor } from './command-positions.js';
 import { ColdData } from './extents.js';
 import type { FeedWriter } from './feed-index.js';
 import { noteAppend } from './work-items.js';
@@ -22,11 +23,14 @@ import {
   removeStream,
   scheduled,
   scheduleExpiry,
+  trimmedTo,
 } from './removal.js';
 import { checkFits, checkLimits, checkSameLimits, initialLimits } from './retention-checks.js';
 import { checkUnrouted } from './routes.js';
 import type { Range } from './shared-ranges.js';
 import { sharedKey } from './shared-ranges.js';
+import type { Point, Stamp } from './stamps.js';
+import { stampOf } from './stamps.js';
 import type {
   AppendCommand,
   CreateCommand,
@@ -43,6 +47,7 @@ import {
   offsetToken,
   streamAt,
   streamKey,
+  tailOf,
   writeActiveStream,
 } from './stream-record.js';
 
@@ -57,6 +62,8 @@ type Mutable<Type> = { -readonly [Key in keyof Type]: Type[Key] };
 export interface Step extends Removal {
   /** A number that no other stream has. */
   readonly id: number;
+  /** See `Stamp`. */
+  readonly place: number;
   readonly bytes: Buffer;
   /** Receives what `Applied.changed` reports. */
   readonly changed: string[];
@@ -180,24 +187,20 @@ function create(step: Step, command: CreateCommand, sequence?: string): Reply {
   if (isLimitsVersion) checkLimits(command);
   const found = streamAt(store, path);
   if (found !== undefined) return createAgain(found, command, isLimitsVersion);
+  const stamp = step.stamps && stampOf(step.stamps, step.place);
   const source = wish.source === undefined ? undefined : sourceOf(store, command, wish.source);
   const contentType = wanted ?? source?.stream.contentType ?? contentTypeDefault;
   // The gateway did not know the type of the source.
   const isText = wanted === undefined && isJson(contentType) && step.bytes.length > 0;
   const bytes = isText ? messagesIn(step.bytes) : step.bytes;
-  const cut = source?.cut ?? 0;
+  const cut = source?.cut ?? { position: 0, check: stamp?.check };
   const hasLifetime = wish.ttlSeconds !== undefined || wish.expiresMs !== undefined;
   const { ttlSeconds, expiresMs } = hasLifetime ? wish : (source?.stream ?? {});
   const limits = isLimitsVersion ? initialLimits(store, command, contentType, source) : {};
   checkFits(limits, bytes);
-  if (bytes.length > 0) addData(step, path, id, cut, bytes);
-  if (source !== undefined) {
-    write(store, source.path, { ...source.stream, forks: source.stream.forks + 1 });
-    inheritCheckpoint(store, source.stream.id, id, cut);
-    if (isLimitsVersion)
-      store.set(sharedKey(source.stream.id, id), [source.stream.start, cut] satisfies Range);
-  }
-  const record: StreamRecord = {
+  if (bytes.length > 0) addData(step, path, id, cut, bytes, stamp);
+  if (source !== undefined) addFork(step, source);
+  const empty: StreamRecord = {
     id,
     contentType,
     wish,
@@ -206,8 +209,8 @@ function create(step: Step, command: CreateCommand, sequence?: string): Reply {
     isClosed,
     usedMs: timeMs,
     start: source?.stream.start ?? 0,
-    tail: cut + bytes.length,
-    source: source && { path: source.path, cut },
+    tail: cut.position,
+    source: source && { path: source.path, cut: cut.position, check: cut.check },
     depth: source === undefined ? 0 : source.stream.depth + 1,
     forks: 0,
     isGone: false,
@@ -215,13 +218,47 @@ function create(step: Step, command: CreateCommand, sequence?: string): Reply {
     ...(leaseMs !== undefined && leaseUntil(store, timeMs + leaseMs)),
     ...limits,
     ...(sequence !== undefined && { sequence }),
+    ...initialChecks(source?.stream, cut),
   };
+  const record = extended(empty, bytes, stamp);
   if (bytes.length > 0) step.feeds?.add(path, record, bytes);
   if (!isLimitsVersion) scheduleExpiry(store, path, record);
   const stream = isLimitsVersion
     ? enforceLimits(step, path, scheduled(store, path, record), timeMs)
     : record;
   return { code: 'CREATED', stream: write(store, path, stream) };
+}
+
+function addFork({ store, id, isLimitsVersion }: Step, { path, stream, cut }: Source): void {
+  write(store, path, { ...stream, forks: stream.forks + 1 });
+  inheritCheckpoint(store, stream.id, id, cut.position);
+  if (isLimitsVersion)
+    store.set(sharedKey(stream.id, id), [stream.start, cut.position] satisfies Range);
+}
+
+/** Up to its cut, a fork has the checks of its source. */
+function initialChecks(source: StreamRecord | undefined, { check }: Point): Partial<StreamRecord> {
+  if (check === undefined) return {};
+  const { startCheck, stampedAfter } = source ?? { startCheck: check };
+  return {
+    ...(startCheck !== undefined && { startCheck }),
+    tailCheck: check,
+    ...(stampedAfter !== undefined && { stampedAfter }),
+  };
+}
+
+/** A copy of the record that ends after the bytes. */
+function extended(
+  stream: StreamRecord,
+  { length }: Buffer,
+  stamp: Stamp | undefined,
+): Mutable<StreamRecord> {
+  const next: Mutable<StreamRecord> = { ...stream };
+  next.tail += length;
+  if (length === 0 || stamp === undefined) return next;
+  if (stream.tailCheck === undefined) next.stampedAfter = stream.tail;
+  next.tailCheck = stamp.check;
+  return next;
 }
 
 /** Succeeds if the request matches the one that created the stream. Later changes do not matter, except for closing. */
@@ -263,7 +300,7 @@ function isSameType(one: string, other: string): boolean {
 interface Source {
   readonly path: string;
   readonly stream: StreamRecord;
-  readonly cut: number;
+  readonly cut: Point;
 }
 
 function sourceOf(store: KeyValues, command: CreateCommand, path: string): Source {
@@ -286,16 +323,23 @@ function sourceOf(store: KeyValues, command: CreateCommand, path: string): Sourc
       `the fork exceeds the nesting limit of ${forksNestedMax}; copy the data to a new stream`,
     );
   }
-  return { path, stream, cut: positionFor(store, stream, command) };
+  return { path, stream, cut: pointFor(rawOf(store), stream, command) };
 }
 
-function addData(step: Step, path: string, id: number, tail: number, bytes: Buffer): void {
-  appendBytes(step.store, id, tail, bytes);
+function addData(
+  step: Step,
+  path: string,
+  id: number,
+  tail: Point,
+  bytes: Buffer,
+  stamp: Stamp | undefined,
+): void {
+  appendBytes(step.store, id, tail.position, bytes, stamp);
   noteAppend(step, path, id, tail);
 }
 
 export function checkEnd(stream: StreamRecord, ifMatch: string | undefined): void {
-  if (ifMatch === undefined || ifMatch === offsetToken(stream, stream.tail)) return;
+  if (ifMatch === undefined || ifMatch === offsetToken(stream, tailOf(stream))) return;
   throw new Rejected(
     'CONDITION_FAILED',
     'the stream does not end at the expected offset; read the new data and retry',
@@ -326,19 +370,17 @@ function append(step: Step, command: AppendCommand, stream: StreamRecord): Reply
     throw new Rejected('STREAM_CONFLICT', message, { stream });
   }
   checkFits(stream, bytes);
-  const start = positionFor(store, stream, command);
-  const isTrimmed = start > stream.start;
-  const next: Mutable<StreamRecord> = { ...stream };
-  next.tail += bytes.length;
+  const start = pointFor(rawOf(store), stream, command);
+  const stamp = step.stamps && stampOf(step.stamps, step.place);
+  const next = extended(stream, bytes, stamp);
   if (bytes.length > 0) {
-    addData(step, path, stream.id, stream.tail, bytes);
+    addData(step, path, stream.id, tailOf(stream), bytes, stamp);
     // The lost history may have had other data at the following positions.
     if (offsetIdAt(stream, Infinity) < step.restoredId)
       next.restores = [...(stream.restores ?? []), [stream.tail, step.id]];
     step.feeds?.add(path, next, bytes);
   }
   if (producer !== undefined) next.producers = recordRequest(store, stream, producer, timeMs);
-  next.start = start;
   next.usedMs = timeMs;
   next.isClosed ||= closes;
   if (closes && producer !== undefined) next.closedBy = producer;
@@ -350,8 +392,9 @@ function append(step: Step, command: AppendCommand, stream: StreamRecord): Reply
     delete next.leaseEndMs;
     delete next.outagesMs;
   }
-  if (isTrimmed) removeBeginning(step, next);
-  const limited = enforceLimits(step, path, next, timeMs);
+  const trimmed = start.position > stream.start ? trimmedTo(step, path, next, start) : next;
+  if (trimmed !== next) removeBeginning(step, trimmed);
+  const limited = enforceLimits(step, path, trimmed, timeMs);
   writeActiveStream(store, path, limited);
   if (producer === undefined) return { code: 'DONE', stream: limited };
   return { code: bytes.length > 0 ? 'PRODUCED' : 'DONE', stream: limited, producer };

@@ -4,15 +4,15 @@ import { LogLogError } from '../../proto/errors.js';
 import type { GroupCommand } from './group-commands.js';
 import type { WorkCommand } from './leases.js';
 import type { RestoredCommand } from './lineages.js';
+import type { Point } from './stamps.js';
 import type { ProducerRequest, StreamError, CreateRequest } from './stream-record.js';
 
 export const machineName = 'streams';
 
 /** A position that depends on tiered data, which `apply` cannot read. It holds while `id` and `start` are unchanged. */
-export interface ResolvedPosition {
+export interface ResolvedPosition extends Point {
   readonly id: number;
   readonly start: number;
-  readonly position: number;
 }
 
 /** A call of a session; see sessions.ts. */
@@ -35,6 +35,18 @@ export interface FeedCommand {
   readonly op: 'feed';
   readonly prefix: string;
   readonly exists: boolean;
+}
+
+/** Machine version 8: indexes appends from before a feed (feed-backfill.ts). The payload has their entries. */
+export interface BackfillCommand {
+  readonly op: 'backfill';
+  /** The id of the feed. */
+  readonly feed: number;
+  /** The command has all appends with places from `from` up to `to`. Without `to`, it is the last. */
+  readonly from: number;
+  readonly to: number | undefined;
+  /** Whether any stream of the feed has data from before version 8. */
+  readonly hasUnstamped: boolean;
 }
 
 /** Machine version 6: store keys that have remnants of deleted streams (purge.ts). */
@@ -145,6 +157,8 @@ export interface ConsumerCommand {
   readonly name: string;
   /** Undefined removes the consumer. */
   readonly position: number | undefined;
+  /** Machine version 8: the check at the position. */
+  readonly check?: number | undefined;
 }
 
 /** The result of a reducer for the messages before `position`. */
@@ -211,8 +225,11 @@ export const feedsVersion = 6;
 /** The machine version that erases dropped data from chunks and feeds, and removed streams from sessions. */
 export const blankingVersion = 7;
 
+/** The machine version that stamps appends, records the gaps of feeds, and orders the earlier appends of a new feed. */
+export const stampsVersion = 8;
+
 /** The version at which new commands are written. */
-export const currentVersion: number = blankingVersion;
+export const currentVersion: number = stampsVersion;
 
 export type AnyCommand = Ticketed &
   (
@@ -225,6 +242,7 @@ export type AnyCommand = Ticketed &
     | RevokeCommand
     | RestoredCommand
     | FeedCommand
+    | BackfillCommand
     | PurgeCommand
     | BlankCommand
   );

@@ -1,11 +1,12 @@
 /** Reading a stream. A fork has no copy of its source: what is before the cut is read there. */
 import { streamPages } from '../../proto/buffer-owners.js';
-import type { Chunk, StreamData } from './chunks.js';
+import type { Chunk } from './chunk-format.js';
+import type { StreamData } from './chunks.js';
 import { chunksBackward, chunksBetween } from './chunks.js';
-import { lineagesIn, restoredId, shiftOf } from './lineages.js';
-import { Rejected } from './rejected.js';
+import type { Point, Stamp } from './stamps.js';
+import { stampIn } from './stamps.js';
 import type { Continuation, StreamRecord } from './stream-record.js';
-import { hasLimits, isJson, isOffsetOf, offsetToken, streamAt } from './stream-record.js';
+import { streamAt, tailOf, unstampedEnd } from './stream-record.js';
 
 /** A page is longer only if a single append is. */
 export const pageBytesMax = 2 ** 20;
@@ -20,48 +21,77 @@ export interface DataPage {
 }
 
 /** A range of bytes that a stream reads from its own data, or from that of a source. */
-interface Part {
+export interface Part {
   readonly id: number;
   readonly restores: readonly Continuation[] | undefined;
   readonly from: number;
   readonly to: number;
 }
 
-/** Whole appends from a position on, and the length of each. Empty at the end of the stream. */
+/** An append, or what a page has of it. */
+export interface PageAppend {
+  readonly length: number;
+  /** Undefined for an append from before machine version 8. */
+  readonly stamp: Stamp | undefined;
+}
+
+/** Whole appends from a position on. Empty at the end of the stream. With `countMax`, the result lists them. */
 export function readPage(
   store: StreamData,
   stream: StreamRecord,
   from: number,
   bytesMax = pageBytesMax,
   countMax = Infinity,
-): DataPage & { readonly lengths: readonly number[] } {
+): DataPage & { readonly appends: readonly PageAppend[] } {
   const pieces: Buffer[] = [];
-  const lengths: number[] = [];
+  const appends: PageAppend[] = [];
   let next = from;
-  for (const { bytes, start, ends } of piecesFrom(store, stream, from)) {
+  for (const { bytes, start, ends, stamps } of piecesFrom(store, stream, from)) {
     pieces.push(bytes.subarray(Math.max(0, from - start)));
+    let index = -1;
     for (const end of ends) {
+      index += 1;
       if (end <= from) continue;
-      if (next > from && (end - from > bytesMax || lengths.length === countMax)) break;
-      lengths.push(end - next);
+      if (next > from && (end - from > bytesMax || appends.length === countMax)) break;
+      if (countMax < Infinity) appends.push({ length: end - next, stamp: stampIn(stamps, index) });
       next = end;
     }
     // What follows may be an append of many chunks, which does not fit.
-    if (next > from && (start + bytes.length - from >= bytesMax || lengths.length === countMax))
+    if (next > from && (start + bytes.length - from >= bytesMax || appends.length === countMax))
       break;
   }
   const bytes = streamPages.allocate(next - from);
   const copied = pieces.reduce((at, piece) => at + piece.copy(bytes, at), 0);
-  return { bytes: bytes.fill(0, copied), next, lengths };
+  return { bytes: bytes.fill(0, copied), next, appends };
 }
 
 /** The first end of an append at or after a position, which must be after the start of the stream. */
-export function appendEndFrom(store: StreamData, stream: StreamRecord, position: number): number {
-  for (const { ends } of piecesFrom(store, stream, position - 1)) {
-    const end = ends.find((each) => each >= position);
-    if (end !== undefined) return end;
+export function appendEndFrom(store: StreamData, stream: StreamRecord, position: number): Point {
+  for (const { ends, stamps } of piecesFrom(store, stream, position - 1)) {
+    const index = ends.findIndex((each) => each >= position);
+    const end = ends[index];
+    if (end !== undefined) return { position: end, check: stampIn(stamps, index)?.check };
   }
-  return stream.tail;
+  return tailOf(stream);
+}
+
+/** The check of the append that has the byte before a position, which must not be before the start of the stream. */
+export function checkAt(
+  store: StreamData,
+  stream: StreamRecord,
+  position: number,
+): number | undefined {
+  if (position === stream.tail) return stream.tailCheck;
+  if (position <= unstampedEnd(stream)) return undefined;
+  if (position === stream.start) return stream.startCheck;
+  // A reader that is up to date must not depend on tiered data.
+  if (position === stream.packedTail) return stream.packedCheck;
+  if (position === stream.source?.cut) return stream.source.check;
+  for (const { ends, stamps } of piecesFrom(store, stream, position - 1)) {
+    const index = ends.findIndex((end) => end >= position);
+    return stampIn(stamps, index < 0 ? ends.length : index)?.check;
+  }
+  return undefined;
 }
 
 /** The state of a search for the start of a stream's last appends. */
@@ -110,124 +140,8 @@ export function readBytes(
   return Buffer.concat(pieces);
 }
 
-/**
- * The offset that clients receive for a position. Up to and including its cut, a fork has the offsets of its source
- * (section 8 of the protocol). Earlier releases used the fork's id there; if `previous` is such an offset, the result
- * keeps that id, so that the reader's offsets never decrease.
- */
-export function issuedOffset(
-  store: StreamData,
-  stream: StreamRecord,
-  position: number,
-  previous = '',
-): string {
-  let owner = stream;
-  while (owner.source !== undefined && position <= owner.source.cut) {
-    const source = streamAt(store, owner.source.path);
-    // The source is missing or newer only if the fork has been deleted since the caller read it.
-    if (source === undefined || source.id >= owner.id || isOffsetOf(owner, previous)) break;
-    owner = source;
-  }
-  return offsetToken(owner, position);
-}
-
-/** The offset at the tail, unless the stream's id and tail determine it. */
-export function irregularTailOffset(
-  store: StreamData,
-  stream: StreamRecord | undefined,
-): string | undefined {
-  if (stream === undefined || (stream.source ?? stream.restores) === undefined) return undefined;
-  return issuedOffset(store, stream, stream.tail);
-}
-
-/**
- * What a token means in this stream. A fork also takes the tokens of its sources, up to the cut. Tokens of an earlier
- * stream at the same path are rejected with 410: their bytes were other ones.
- */
-export function positionOf(store: StreamData, stream: StreamRecord, token: string): number {
-  const position = namedPosition(store, stream, token);
-  if (position < stream.start) throw trimmed(stream, token);
-  if (isJson(stream.contentType) && !isBetweenAppends(store, stream, position)) {
-    throw new Rejected(
-      'INVALID_ARGUMENT',
-      `offset ${token} is inside a message; use an offset that the server returned`,
-    );
-  }
-  return position;
-}
-
-/** Like `positionOf`, for the end of a range. Nothing precedes a trimmed offset, so it means the start. */
-export function endPositionOf(store: StreamData, stream: StreamRecord, token: string): number {
-  if (token === 'now') return stream.tail;
-  const isTrimmed = namedPosition(store, stream, token) < stream.start;
-  return isTrimmed ? stream.start : positionOf(store, stream, token);
-}
-
-/** The position in a token of this stream, which may be trimmed or inside a message. */
-function namedPosition(store: StreamData, stream: StreamRecord, token: string): number {
-  if (token === '-1') return stream.start;
-  const [, id, digits] = /^(\d{16})_(\d{16})$/.exec(token) ?? [];
-  const position = Number(digits);
-  if (id === undefined)
-    throw new Rejected(
-      'INVALID_ARGUMENT',
-      `invalid offset '${token}'; use -1 or an offset that the server returned`,
-    );
-  if (Number(id) === 0 && position === 0) return stream.start;
-  const end = lastPositionWith(partsOf(store, stream), Number(id));
-  if (end !== undefined && position <= end) return position;
-  if (isLost(store, stream, Number(id), end !== undefined)) throw lostOffset(token);
-  if (end !== undefined)
-    throw new Rejected('INVALID_ARGUMENT', `offset ${token} is beyond the end of the stream`);
-  throw Number(id) < stream.id
-    ? new Rejected(
-        'OFFSET_TRIMMED',
-        `offset ${token} belongs to a deleted stream; read again from -1`,
-      )
-    : new Rejected('INVALID_ARGUMENT', `offset ${token} belongs to another stream`);
-}
-
-/** The last position whose offset may have this id. Undefined if none has. */
-function lastPositionWith(parts: readonly Part[], id: number): number | undefined {
-  for (const { id: first, restores = [], to } of parts) {
-    const index = restores.findIndex(([, later]) => later === id);
-    if (index >= 0 || id === first) return Math.min(to, restores[index + 1]?.[0] ?? to);
-  }
-  return undefined;
-}
-
-/** Whether a restore explains an offset that the stream does not have. `isKnown` is true if it has others with that id. */
-export function isLost(
-  store: StreamData,
-  stream: StreamRecord,
-  id: number,
-  isKnown: boolean,
-): boolean {
-  const lineages = lineagesIn(store);
-  if (isKnown) return id < restoredId(lineages);
-  // Another restore of the same backup can have had higher ids.
-  return shiftOf(lineages, id) === undefined || (id > stream.id && restoredId(lineages) > 0);
-}
-
-export function lostOffset(token: string): Rejected {
-  return new Rejected(
-    'HISTORY_CHANGED',
-    `offset ${token} belongs to data that a restore or recovery has lost; discard what was derived from the stream, and read again from -1`,
-  );
-}
-
-export function trimmed(stream: StreamRecord, token: string): Rejected {
-  const cause = hasLimits(stream)
-    ? "trimmed or dropped by the stream's size or age limit"
-    : 'trimmed';
-  return new Rejected(
-    'OFFSET_TRIMMED',
-    `the data at offset ${token} was ${cause}; read again from -1`,
-  );
-}
-
 /** Returns the parts of a stream in order: those of its sources first, and its own last. */
-function partsOf(store: StreamData, stream: StreamRecord): Part[] {
+export function partsOf(store: StreamData, stream: StreamRecord): Part[] {
   const parts: Part[] = [];
   let to = stream.tail;
   for (let each: StreamRecord | undefined = stream; each !== undefined;) {
@@ -253,12 +167,16 @@ function* piecesFrom(
 /** Truncates a chunk at the cut of a fork. The fork begins there, so the cut counts as the end of an append. */
 function withinPart(chunk: Chunk, { to }: Part): Chunk {
   if (chunk.end < to) return chunk;
-  const { start, bytes } = chunk;
+  const { start, bytes, stamps } = chunk;
   const ends = [...chunk.ends.filter((end) => end < to), to];
-  return { start, end: to, bytes: bytes.subarray(0, to - start), ends };
+  return { start, end: to, bytes: bytes.subarray(0, to - start), ends, stamps };
 }
 
-function isBetweenAppends(store: StreamData, stream: StreamRecord, position: number): boolean {
+export function isBetweenAppends(
+  store: StreamData,
+  stream: StreamRecord,
+  position: number,
+): boolean {
   // A reader that is up to date must not depend on tiered data.
   if ([stream.start, stream.tail, stream.packedTail].includes(position)) return true;
   for (const { ends } of piecesFrom(store, stream, position - 1)) return ends.includes(position);

@@ -23,6 +23,8 @@
 import { DecodedJson } from '../../machine/store/decoded-values.js';
 import type { KeyValues } from '../../machine/store/key-values.js';
 import { rawOf } from '../../machine/store/key-values.js';
+import type { Point } from './stamps.js';
+import { checkDigits, checkPattern } from './stamps.js';
 
 export interface ProducerRequest {
   readonly id: string;
@@ -36,8 +38,8 @@ export interface Limits {
   readonly maxAgeSeconds?: number | undefined;
 }
 
-/** The end of an append, and its log time. */
-export type Mark = readonly [end: number, timeMs: number];
+/** The end of an append, its log time, and from machine version 8 on its check. */
+export type Mark = readonly [end: number, timeMs: number, check?: number];
 
 /** The settings with which a stream was created. Creating it again with the same settings succeeds. */
 export interface CreateRequest extends Limits {
@@ -54,6 +56,13 @@ export interface CreateRequest extends Limits {
 /** Why a stream was closed before it was complete. It is a code, because a message could disclose details to readers. */
 export type StreamError = 'writer-failed' | 'lease-expired';
 
+export interface ForkSource {
+  readonly path: string;
+  readonly cut: number;
+  /** The check at the cut. */
+  readonly check?: number | undefined;
+}
+
 export interface StreamRecord extends Limits {
   /** The id of the command that created the stream (lineages.ts), so a reused path gets a new one. */
   readonly id: number;
@@ -69,7 +78,7 @@ export interface StreamRecord extends Limits {
   /** Where the next append goes. */
   readonly tail: number;
   /** Before `cut`, the bytes are those of the source. */
-  readonly source?: { readonly path: string; readonly cut: number } | undefined;
+  readonly source?: ForkSource | undefined;
   /** How many sources are above it. */
   readonly depth: number;
   /** How many streams have this one as their source. */
@@ -96,6 +105,17 @@ export interface StreamRecord extends Limits {
   readonly dueMs?: number;
   /** Machine version 6: where the stream has continued after each restore, in order. */
   readonly restores?: readonly Continuation[];
+  /**
+   * Machine version 8: the checks at `tail`, `start` and `packedTail` (stamps.ts), whose data may be tiered or removed. The
+   * check at position 0 is that of the stream's creation.
+   */
+  readonly tailCheck?: number;
+  readonly startCheck?: number;
+  readonly packedCheck?: number;
+  /** The end of the data from before version 8, if the stream has later data too. */
+  readonly stampedAfter?: number;
+  /** The number of the stream's last trim under a feed (feed-gaps.ts). */
+  readonly trim?: number;
 }
 
 /** The tail before a stream's first append in a new lineage, and the id that the offsets after it have. */
@@ -154,9 +174,26 @@ export function offsetIdAt({ id, restores }: OffsetIds, position: number): numbe
   return restores?.findLast(([cut]) => cut < position)?.[1] ?? id;
 }
 
-/** A token for clients. Tokens sort like positions, and belong to one stream. */
-export function offsetToken(stream: OffsetIds, position: number): string {
-  return `${padded(offsetIdAt(stream, position))}_${padded(position)}`;
+/** Matches an offset, with groups for its id, position and check. */
+export const offsetPattern = `(\\d{16})_(\\d{16})(?:_(${checkPattern}))?`;
+
+/** A token for clients. Tokens sort like positions, and belong to one stream in one history. */
+export function offsetToken(stream: OffsetIds, { position, check }: Point): string {
+  const place = `${padded(offsetIdAt(stream, position))}_${padded(position)}`;
+  return check === undefined ? place : `${place}_${checkDigits(check)}`;
+}
+
+export function startOf({ start, startCheck }: StreamRecord): Point {
+  return { position: start, check: startCheck };
+}
+
+export function tailOf({ tail, tailCheck }: Pick<StreamRecord, 'tail' | 'tailCheck'>): Point {
+  return { position: tail, check: tailCheck };
+}
+
+/** The offsets up to this position have no check. It is -1 if all have one. */
+export function unstampedEnd({ tail, tailCheck, stampedAfter }: StreamRecord): number {
+  return tailCheck === undefined ? tail : (stampedAfter ?? -1);
 }
 
 /** True if the token has one of this stream's own ids, not that of a source or of an earlier stream at the same path. */

@@ -5,14 +5,8 @@
  */
 import type { KeyValues } from '../../machine/store/key-values.js';
 import { rawOf } from '../../machine/store/key-values.js';
-import {
-  appendsInChunk,
-  chunkEnd,
-  chunkKey,
-  chunkPrefix,
-  chunkStartBefore,
-  isChunkKey,
-} from './chunks.js';
+import { appendsInChunk } from './chunk-format.js';
+import { chunkEnd, chunkKey, chunkPrefix, chunkStartBefore, isChunkKey } from './chunks.js';
 import { removeData } from './extents.js';
 import { nextCompactionMs, noteSwept } from './feed-compaction.js';
 import { entryHeadBytes } from './feed-entries.js';
@@ -103,7 +97,7 @@ export function sweepAfter(step: SweepStep, addedBytes: number): boolean {
     const id = Number(key.slice(oldPrefix.length));
     const end = store.get<number | null>(key) ?? null;
     const isDone =
-      end === null ? removeEverything(step, id, budget) : removeTrimmed(store, id, end, budget);
+      end === null ? removeEverything(step, id, budget) : removeTrimmed(step, id, end, budget);
     if (isDone) store.delete(key);
     noteSwept(step, id, budget.indexedBytes, isDone && end === null);
     budget.indexedBytes = 0;
@@ -116,13 +110,14 @@ function isSpent({ keys, bytes }: Budget): boolean {
   return keys <= 0 || bytes <= 0;
 }
 
-function removeKey(store: KeyValues, key: string, budget: Budget): void {
+function removeKey({ store, stamps }: Removal, key: string, budget: Budget): void {
   budget.keys -= 1;
   // Not the length of a decoded value, which differs between replicas.
   const value = rawOf(store).borrow(key);
   budget.bytes -= value?.length ?? 0;
   if (value !== undefined && isChunkKey(key))
-    budget.indexedBytes += value.length + entryHeadBytes * appendsInChunk(value);
+    budget.indexedBytes +=
+      value.length + entryHeadBytes * appendsInChunk(value, stamps !== undefined);
   removeData(store, key);
 }
 
@@ -135,7 +130,7 @@ function removeEverything(step: SweepStep, id: number, budget: Budget): boolean 
     if (key === undefined) return true;
     if (isSpent(budget)) return false;
     const item = key.startsWith(items) ? store.get<WorkItem>(key) : undefined;
-    removeKey(store, key, budget);
+    removeKey(step, key, budget);
     if (item === undefined || item.letter !== undefined) continue;
     // The deleted group may have been the last that held back the trim of another.
     const stream = streamAt(store, item.path);
@@ -144,14 +139,15 @@ function removeEverything(step: SweepStep, id: number, budget: Budget): boolean 
 }
 
 /** Removes the chunks before `end` that no fork reads. False if some remain. */
-function removeTrimmed(store: KeyValues, id: number, end: number, budget: Budget): boolean {
+function removeTrimmed(step: Removal, id: number, end: number, budget: Budget): boolean {
+  const { store } = step;
   for (const [from, to] of unsharedBefore(store, id, end)) {
     const first = chunkKey(id, from);
     let key = rawOf(store).keyBefore(chunkKey(id, to)) ?? '';
     if (key >= first && chunkEnd(store, key) > to) key = rawOf(store).keyBefore(key) ?? '';
     for (; key >= first; key = rawOf(store).keyBefore(key) ?? '') {
       if (isSpent(budget)) return false;
-      removeKey(store, key, budget);
+      removeKey(step, key, budget);
     }
   }
   return true;
@@ -199,7 +195,10 @@ function removeOldOfOne(store: KeyValues): void {
   const range =
     end === null
       ? { prefix: dataPrefix(id) }
-      : { prefix: chunkPrefix(id), to: chunkKey(id, chunkStartBefore(store, id, end + 1) ?? 0) };
+      : {
+          prefix: chunkPrefix(id),
+          to: chunkKey(id, chunkStartBefore(rawOf(store), id, end + 1) ?? 0),
+        };
   const keys = Array.from(store.entries({ ...range, limit: removedMax }), ([each]) => each);
   for (const each of keys) removeData(store, each);
   if (keys.length < removedMax) store.delete(key);

@@ -37,6 +37,7 @@ import { rawOf } from '../../machine/store/key-values.js';
 import type { Group } from './groups.js';
 import { groupChange, groupsCovering, hasScanned, schedulesPrefix } from './groups.js';
 import { noAttempts } from './retry-policy.js';
+import type { Point } from './stamps.js';
 import { dataPrefix, padded } from './stream-record.js';
 
 /**
@@ -53,6 +54,17 @@ export interface Failure {
   readonly error: string;
   readonly stack?: string | undefined;
   readonly end: number;
+  /** Machine version 8: from the append's stamp. */
+  readonly check?: number | undefined;
+  readonly timeMs?: number | undefined;
+}
+
+export interface Letter {
+  readonly contentType: string;
+  readonly end: number;
+  /** Machine version 8: the offsets before and after the append, and its time. */
+  readonly offsets?: readonly [string, string] | undefined;
+  readonly timeMs?: number | undefined;
 }
 
 interface ItemFields {
@@ -60,6 +72,8 @@ interface ItemFields {
   readonly id: number;
   /** The start of the first append that is not acknowledged. */
   readonly position: number;
+  /** Machine version 8: the check at the position, whose data may be tiered or trimmed. */
+  readonly check?: number | undefined;
   /** Delivery attempts of that append, including one in progress. */
   readonly attempts: number;
   /** Its meaning depends on the type; see the table above. */
@@ -73,7 +87,7 @@ interface ItemFields {
   /** The last failure at this position. */
   readonly failure?: Failure | undefined;
   /** Set for a dead letter, which outlives its stream. */
-  readonly letter?: { readonly contentType: string; readonly end: number } | undefined;
+  readonly letter?: Letter | undefined;
 }
 
 export interface LeasedItem extends ItemFields {
@@ -150,6 +164,7 @@ function decoded(item: WorkItem): DecodedJson<object> {
     letter,
     outagesMs,
     removedTail,
+    check,
   } = item;
   return new DecodedJson(
     {
@@ -167,6 +182,7 @@ function decoded(item: WorkItem): DecodedJson<object> {
       letter,
       outagesMs,
       removedTail,
+      check,
     },
     itemBytes + path.length + (failure?.error.length ?? 0) + (failure?.stack?.length ?? 0),
   );
@@ -223,8 +239,9 @@ export function headOf(
   return key === undefined ? undefined : { key, dueMs: Number(dueMs) };
 }
 
-export function newItem(path: string, id: number, position: number, timeMs: number): WaitingItem {
-  return { path, id, position, attempts: 0, queue: 'ready', dueMs: timeMs, sinceMs: timeMs };
+export function newItem(path: string, id: number, point: Point, timeMs: number): WaitingItem {
+  const { position, check } = point;
+  return { path, id, position, check, attempts: 0, queue: 'ready', dueMs: timeMs, sinceMs: timeMs };
 }
 
 /** Ends a lease. The item can be claimed again from `dueMs` on. */
@@ -242,12 +259,13 @@ export function retried(item: ParkedItem, timeMs: number): WaitingItem {
   return { ...item, queue: 'ready', attempts: noAttempts, dueMs: timeMs };
 }
 
-/** Continues at `position`, the end of the failed append. */
-export function skipped(item: WorkItem, position: number): WorkItem {
-  return { ...item, position, queue: 'ready', attempts: noAttempts, failure: undefined };
+/** Continues at the end of the failed append. */
+export function skipped(item: WorkItem): WorkItem {
+  const { end: position, check } = item.failure ?? { end: item.position, check: item.check };
+  return { ...item, position, check, queue: 'ready', attempts: noAttempts, failure: undefined };
 }
 
-/** Data is being added at `position`. Adds the groups that had caught up with the stream to `changed`. */
+/** Data is being added at `tail`. Adds the groups that had caught up with the stream to `changed`. */
 export function noteAppend(
   {
     store,
@@ -256,11 +274,11 @@ export function noteAppend(
   }: { readonly store: KeyValues; readonly timeMs: number; readonly changed: string[] },
   path: string,
   id: number,
-  position: number,
+  tail: Point,
 ): void {
   for (const group of groupsCovering(store, path)) {
     if (!hasScanned(group, path) || store.has(itemPrefix(group) + padded(id))) continue;
-    replaceItem(store, group, undefined, newItem(path, id, position, timeMs));
+    replaceItem(store, group, undefined, newItem(path, id, tail, timeMs));
     changed.push(groupChange(group.name));
   }
 }

@@ -9,6 +9,7 @@ import { ValueCache } from '../../machine/store/value-cache.js';
 import { entriesOf } from '../../proto/entries.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
 import type { StreamData } from '../state/chunks.js';
+import { TieredData } from '../state/chunks.js';
 import type { Extent } from '../state/extents.js';
 import { ColdData, extentIn } from '../state/extents.js';
 import { Rejected } from '../state/rejected.js';
@@ -93,12 +94,10 @@ export class ColdReads {
   }
 
   #view(pinned: ReadonlyMap<string, Buffer>): StreamData {
-    const { store } = this.#machine;
-    return {
-      get: (key) => store.get(key),
-      entries: (range) => store.entries(range),
-      unpack: (extent) => pinned.get(cacheKey(extent)) ?? this.#cached(extent),
-    };
+    return new TieredData(
+      this.#machine.store,
+      (extent) => pinned.get(cacheKey(extent)) ?? this.#cached(extent),
+    );
   }
 
   #cached(extent: Extent): Buffer | undefined {

@@ -1,13 +1,8 @@
 /** Builds the items of packs: from the hot chunks of a stream, or from the live extents of an old pack. */
 import type { KeyValues } from '../../machine/store/key-values.js';
 import { rawOf } from '../../machine/store/key-values.js';
-import {
-  chunkKey,
-  chunkStartBefore,
-  chunkStartFrom,
-  mergedChunk,
-  streamBytesIn,
-} from '../state/chunks.js';
+import { mergedChunk, streamBytesIn } from '../state/chunk-format.js';
+import { chunkKey, chunkStartBefore, chunkStartFrom } from '../state/chunks.js';
 import type { Extent } from '../state/extents.js';
 import { encodeExtent, extentIn } from '../state/extents.js';
 import { checksumOf, firstHotChunk, hotStart } from '../state/packing.js';
@@ -33,7 +28,7 @@ export function* hotItems(
   if (stream === undefined || hotStart(stream) >= stream.tail) return;
   const { id, tail, usedMs, isClosed } = stream;
   let from = firstHotChunk(store, stream) ?? tail;
-  const last = chunkStartBefore(store, id, tail) ?? tail;
+  const last = chunkStartBefore(rawOf(store), id, tail) ?? tail;
   const end = last > from && !isClosed && nowMs - usedMs < busyMs ? last : tail;
   while (from < end) {
     const values = chunksFrom(store, id, from, end);
@@ -77,7 +72,7 @@ export async function mergedItem(
   let from = to;
   let length = 0;
   for (;;) {
-    const start = chunkStartBefore(store, id, from);
+    const start = chunkStartBefore(rawOf(store), id, from);
     const extent =
       start === undefined ? undefined : extentIn(rawOf(store).borrow(chunkKey(id, start)));
     if (extent === undefined || extent.length >= smallExtentBytes) break;

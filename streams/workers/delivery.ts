@@ -28,6 +28,7 @@ export class DeliveredAppend implements Delivery {
   readonly path: string;
   readonly offset: string;
   readonly nextOffset: string;
+  readonly time: Date | undefined;
   readonly data: Buffer;
   readonly attempt: number;
   readonly fence: string;
@@ -39,7 +40,7 @@ export class DeliveredAppend implements Delivery {
 
   /** `bytes` is the append as it is stored. The handler gets a copy. */
   constructor(
-    fields: Pick<Delivery, 'path' | 'offset' | 'nextOffset' | 'attempt' | 'fence'>,
+    fields: Pick<Delivery, 'path' | 'offset' | 'nextOffset' | 'time' | 'attempt' | 'fence'>,
     bytes: Buffer,
     hasMessages: boolean,
     scope: Scope,
@@ -48,6 +49,7 @@ export class DeliveredAppend implements Delivery {
     this.path = fields.path;
     this.offset = fields.offset;
     this.nextOffset = fields.nextOffset;
+    this.time = fields.time;
     this.data = hasMessages ? asArray(bytes) : Buffer.from(bytes);
     this.attempt = fields.attempt;
     this.fence = fields.fence;

@@ -209,7 +209,10 @@ export class Lane {
       let end = 0;
       return items.map(
         (item) =>
-          item && [item, bytes.subarray(end, (end += item.lengths.reduce((a, b) => a + b, 0)))],
+          item && [
+            item,
+            bytes.subarray(end, (end += item.appends.reduce((sum, [length]) => sum + length, 0))),
+          ],
       );
     };
     const pageFrom = (first: number): Promise<LeasePage> =>

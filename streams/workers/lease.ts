@@ -26,7 +26,9 @@ import {
   withAttempt,
   withoutAttempt,
 } from '../state/retry-policy.js';
-import { isJson, offsetToken } from '../state/stream-record.js';
+import { parseOffset } from '../state/stream-offsets.js';
+import { isJson } from '../state/stream-record.js';
+import type { Failure } from '../state/work-items.js';
 import { isLetterKey } from '../state/work-items.js';
 import { DeliveredAppend } from './delivery.js';
 import { describeFailure, storedStack } from '../../common/failure-text.js';
@@ -68,6 +70,8 @@ export class Lease {
   readonly #scope: Scope;
   readonly #wasReleased: boolean;
   #position: number;
+  /** The offset at the position, once that has moved. */
+  #offset = '';
   /** Attempts of the append at the position, including the one that this lease makes. */
   #attempts: number;
   #ending: Ending | undefined;
@@ -106,6 +110,7 @@ export class Lease {
       key: this.key,
       fence: this.#fence,
       position: this.#position,
+      check: parseOffset(this.#offset)?.check,
       attempts: this.#attempts,
       outcome: 'renew',
       ...this.#ending,
@@ -160,19 +165,18 @@ export class Lease {
     if (appends.expires === true) this.#context.onExpiringStream(path);
     const hasMessages = isJson(contentType);
     const isLetter = isLetterKey(this.key);
-    let nextOffset = offsetToken(appends, this.#position);
+    let { offset } = appends;
     let start = 0;
-    for (const length of appends.lengths) {
+    for (const [length, nextOffset, timeMs] of appends.appends) {
       if (this.isAborted || isClosing() || clock.monotonicMs() >= Math.min(sliceEndMs, this.#endMs))
         break;
       const data = bytes.subarray(start, (start += length));
       // Each append has its own signal: listeners do not accumulate, and never fire after its handler has ended.
       const call = new Scope(clock, 'the handler', {});
       this.#scope.onAbort((reason) => call.abort(reason));
-      const offset = nextOffset;
-      nextOffset = offsetToken(appends, this.#position + length);
       const attempt = Math.min(this.#attempts, attemptsMax);
-      const fields = { path, offset, nextOffset, attempt, fence: this.#fence };
+      const time = timeMs === null ? undefined : new Date(timeMs);
+      const fields = { path, offset, nextOffset, time, attempt, fence: this.#fence };
       const delivery = new DeliveredAppend(fields, data, hasMessages, call, isLetter);
       try {
         if (isExhausted(this.#attempts, attemptsMax, this.#wasReleased)) {
@@ -186,17 +190,26 @@ export class Lease {
         // A handler that has seen the abort may have returned without finishing.
         if (this.#scope.reason !== undefined) throw this.#scope.reason;
       } catch (error) {
-        return this.#fail(error, delivery, data);
+        return this.#fail(error, delivery, data, {
+          check: parseOffset(nextOffset)?.check,
+          timeMs: timeMs ?? undefined,
+        });
       } finally {
         this.#scope.onAbort(() => {});
       }
       this.#position += length;
+      this.#offset = offset = nextOffset;
       this.#attempts = withAttempt(noAttempts);
     }
     this.release();
   }
 
-  #fail(error: unknown, delivery: Delivery, data: Buffer): void {
+  #fail(
+    error: unknown,
+    delivery: Delivery,
+    data: Buffer,
+    stamp: Pick<Failure, 'check' | 'timeMs'>,
+  ): void {
     const { random, keepsLetters, report } = this.#context;
     const { reason } = this.#scope;
     if (reason?.code === 'CLOSED') return this.release();
@@ -206,7 +219,7 @@ export class Lease {
       if (error !== reason) report(reason, delivery);
       return report(error, delivery);
     }
-    const failure = { error: describeFailure(error), end: this.#position + data.length };
+    const failure = { error: describeFailure(error), end: this.#position + data.length, ...stamp };
     const delayMs = retryDelayMs(this.#attempts, this.#context, random.fraction());
     if (delayMs !== undefined && !isLateLetterFailure(error))
       this.#finish({ outcome: 'release', failure, delayMs });

@@ -10,7 +10,7 @@ import { ticksPath } from '../state/groups.js';
 import type { StreamEnd } from '../state/rejected.js';
 import { hasCode, Rejected, unlessRemoved } from '../state/rejected.js';
 import type { AppendCommand } from '../state/stream-command.js';
-import { isJson, offsetToken } from '../state/stream-record.js';
+import { isJson, offsetToken, tailOf } from '../state/stream-record.js';
 import type { Calendar } from './calendar.js';
 import { findGroup } from './registry.js';
 import type { Progress, TickRecord } from './tick-record.js';
@@ -244,7 +244,7 @@ export class Ticker {
     // `ifMatch` misses a change without a tick. An epoch admits one write per record, and none based on an older one.
     const epoch = record === undefined ? 0 : record.timeMs + 1;
     const producer = { id: producerId, epoch, sequence: 0 };
-    const ifMatch = offsetToken(stream, stream.tail);
+    const ifMatch = offsetToken(stream, tailOf(stream));
     try {
       const written = await this.#append({ sequence, ifMatch, producer }, bytes);
       if (written.sequence !== sequence) return false;

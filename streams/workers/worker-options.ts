@@ -14,6 +14,8 @@ export interface Delivery<Message = unknown> extends StreamChunk<Message> {
    * `path`.
    */
   readonly offset: string;
+  /** When the leader ordered the append. Undefined if a release before 0.14.0 has stored it. */
+  readonly time: Date | undefined;
   /** The number of this attempt, starting at 1. */
   readonly attempt: number;
   /** A fencing token, which sorts after that of every earlier lease of this stream. */

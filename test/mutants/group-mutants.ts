@@ -47,8 +47,8 @@ export const groupMutations: readonly Mutation[] = [
     'Lease',
   ]),
   breaks(delivery, 'trim-past-other-group', 'trims what another group has not acknowledged', [
-    'Math.min(...positions)',
-    'Math.max(...positions)',
+    'point.position < lowest.position',
+    'point.position > lowest.position',
     'trimAcknowledged',
   ]),
   breaks(delivery, 'suspects-together', 'lets one crash use the last attempt of several streams', [

@@ -14,10 +14,25 @@ export const streamMutations: readonly Mutation[] = [
     'continue;',
     'noteShortened',
   ]),
-  breaks(feeds, 'feed-repeats-earlier', 'returns indexed appends again as earlier ones', [
-    '(key === undefined ? undefined : store.get(key)) ?? stream.tail',
-    'stream.tail',
-    'earlierRange',
+  breaks(feeds, 'feed-passes-gap', 'skips the appends that were trimmed under a reader', [
+    'trim > horizon &&',
+    'false &&',
+    'readPage',
+  ]),
+  breaks(feeds, 'feed-forgets-gap', 'leaves no marker for a trimmed append', [
+    'members.trimOf(entry) > 0',
+    'false',
+    'compacted',
+  ]),
+  breaks(feeds, 'feed-without-horizon', 'stops a resumed read at the gaps that it began with', [
+    'horizon > 0 &&',
+    'false &&',
+    'FeedPositions',
+  ]),
+  breaks(feeds, 'backfill-by-stream', 'indexes the appends from before a feed unsorted', [
+    'return one.command - other.command;',
+    'return 0;',
+    'byPlace',
   ]),
   breaks(restores, 'restore-unshifted', 'reuses the ids of lost commands', [
     'restoreShiftMin + (lineage % restoreShiftMin)',

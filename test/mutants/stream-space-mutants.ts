@@ -17,13 +17,13 @@ export const streamSpaceMutations: readonly Mutation[] = [
     'withinLimits',
   ]),
   breaks(limits, 'size-splits-append', 'drops part of an append in tiered data', [
-    'marks.find(([end]) => end >= position)?.[0]',
-    'position',
+    'marks.find(([end]) => end >= position)',
+    '[position, 0]',
     'boundaryFrom',
   ]),
   breaks(limits, 'age-drops-early', 'drops appends at the time of the first in their mark', [
-    'marks.with(-1, [tail, timeMs])',
-    'marks.with(-1, [tail, last[1]])',
+    'marks.with(-1, mark)',
+    'marks.with(-1, mark.with(1, last[1]))',
     'withTail',
   ]),
   breaks(limits, 'age-waits-for-write', 'drops aged appends only when the stream is used', [

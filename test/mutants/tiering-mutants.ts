@@ -28,6 +28,6 @@ export const tieringMutations: readonly Mutation[] = [
   breaks(rule, 'stale-position', 'uses a position that was resolved before a trim', [
     'resolved.start === stream.start && resolved.position',
     'resolved.position',
-    'positionFor',
+    'pointFor',
   ]),
 ];

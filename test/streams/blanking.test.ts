@@ -19,7 +19,7 @@ function blank(streams: LocalStreams, path: string, forks: readonly string[] = [
 }
 
 function tokenOf({ store }: LocalStreams, path: string, position: number): string {
-  return offsetToken({ id: streamAt(store, path)?.id ?? 0 }, position);
+  return offsetToken({ id: streamAt(store, path)?.id ?? 0 }, { position });
 }
 
 function trim(streams: LocalStreams, path: string, position: number): void {

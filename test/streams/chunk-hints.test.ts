@@ -36,13 +36,14 @@ for (const seed of [1, 2, 3, 4, 5]) {
       const bytes = random.bytes(1 + below(below(8) === 0 ? 5000 : 300));
       const fresh = await KeyValueStore.open(null);
       await restore(fresh, [...store.copy()]);
-      const append = (target: KeyValueStore) => appendBytes(target, id, tail, bytes);
+      const stamp = step < 100 ? undefined : { place: step, timeMs: step, check: step };
+      const append = (target: KeyValueStore) => appendBytes(target, id, tail, bytes, stamp);
       switch (below(16)) {
         case 0: // a failed command
           try {
             store.transact(() => {
               append(store);
-              appendBytes(store, id, tail + bytes.length, bytes);
+              appendBytes(store, id, tail + bytes.length, bytes, stamp);
               throw new RangeError();
             });
           } catch (error) {
@@ -81,7 +82,7 @@ t.test('small appends share a chunk, also with more streams than hints', async (
   const streams = 10_000;
   for (let tail = 0; tail < 3; tail += 1)
     for (let id = 0; id < streams; id += 1)
-      store.transact(() => appendBytes(store, id, tail, Buffer.from([tail])));
+      store.transact(() => appendBytes(store, id, tail, Buffer.from([tail]), undefined));
   t.equal(store.size, streams);
   const [[, chunk] = []] = store.entries<Buffer>({ prefix: chunkPrefix(7) });
   t.same([...(chunk?.subarray(-3) ?? [])], [0, 1, 2]);

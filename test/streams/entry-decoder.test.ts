@@ -47,6 +47,7 @@ t.test('what streams and machines write is described', async (t) => {
       '[streams: upgrade version=5]',
       '[streams: upgrade version=6]',
       '[streams: upgrade version=7]',
+      '[streams: upgrade version=8]',
       'LLm1 is plain text',
       '[streams: create orders contentType=application/json ttlSeconds=60]',
       '[streams: append orders producer=shop epoch=0 sequence=0] [{"item":"tea"},2]',

@@ -86,7 +86,7 @@ t.test(
 );
 
 t.test(
-  'a feed has earlier appends by stream, and then all in commit order',
+  'a feed has all appends in commit order, including those from before it',
   simulated(async (t, { open, pause }) => {
     const streams = await open();
     await streams.append('o/b', [1], isNew);
@@ -98,7 +98,7 @@ t.test(
     await pause(60_000);
     await streams.append('o/a', [6]);
     const read = async (options?: FeedReadOptions) => (await all(feed.read(options))).map(shown);
-    const lines = ['o/a [2]', 'o/b [1]', 'o/b [3]', 'o/b [4,5]', 'o/a [6]'];
+    const lines = ['o/b [1]', 'o/a [2]', 'o/b [3]', 'o/b [4,5]', 'o/a [6]'];
     t.same(await read(), lines);
 
     const entries = await all((await (await open()).feed('o/')).read());

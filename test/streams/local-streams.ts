@@ -4,9 +4,11 @@ import { KeyValueStore } from '../../machine/store/key-value-store.js';
 import type { Applied } from '../../streams/state/apply.js';
 import { applyCommand } from '../../streams/state/apply.js';
 import type { StreamData } from '../../streams/state/chunks.js';
-import { streamBytesIn } from '../../streams/state/chunks.js';
+import { TieredData } from '../../streams/state/chunks.js';
+import { streamBytesIn } from '../../streams/state/chunk-format.js';
 import { encodeCommand } from '../../streams/state/stream-command.js';
-import { offsetToken, streamAt } from '../../streams/state/stream-record.js';
+import { checkAt } from '../../streams/state/stream-page.js';
+import { offsetToken, streamAt, tailOf } from '../../streams/state/stream-record.js';
 import { nextSweepMs, sweepCommand } from '../../streams/state/sweep.js';
 import { hotItems } from '../../streams/tiering/pack-items.js';
 import type { Dice } from '../../testing/seeded-random.js';
@@ -31,11 +33,9 @@ export class LocalStreams {
   private constructor(store: KeyValueStore, version: number) {
     this.store = store;
     this.version = version;
-    this.data = {
-      get: (key) => store.get(key),
-      entries: (range) => store.entries(range),
-      unpack: ({ pack, at, length }) => this.#packs.get(pack)?.subarray(at, at + length),
-    };
+    this.data = new TieredData(store, ({ pack, at, length }) =>
+      this.#packs.get(pack)?.subarray(at, at + length),
+    );
   }
 
   get keys(): string[] {
@@ -57,6 +57,13 @@ export class LocalStreams {
 
   apply(command: Parameters<typeof encodeCommand>[0], bytes: Buffer | string = ''): Applied {
     return this.applyEntry(encodeCommand(command, Buffer.from(bytes)));
+  }
+
+  /** The offset of a stream at a position, with the stream's own id. */
+  offsetAt(path: string, position: number): string {
+    const stream = streamAt(this.store, path);
+    assert.ok(stream, `${path} exists`);
+    return offsetToken(stream, { position, check: checkAt(this.data, stream, position) });
   }
 
   /** Does what the sweeper would, and returns the number of commands. */
@@ -98,10 +105,10 @@ export class LocalStreams {
           path,
           id: stream.id,
           name: 'c',
-          position: stream.tail,
+          ...tailOf(stream),
         });
       if (kind === 13 && stream !== undefined) {
-        const trimBefore = offsetToken(stream, stream.tail);
+        const trimBefore = offsetToken(stream, tailOf(stream));
         return this.apply({ op: 'append', path, closes: false, trimBefore });
       }
       const [command, bytes] = next(this.store);

@@ -8,6 +8,7 @@ import { appendBytes, chunkKey } from '../../streams/state/chunks.js';
 import { addLetter } from '../../streams/state/dead-letters.js';
 import type { WorkItem } from '../../streams/state/work-items.js';
 import type { Group } from '../../streams/state/groups.js';
+import type { StreamRecord } from '../../streams/state/stream-record.js';
 import { OpenChunk } from '../../streams/state/open-chunk.js';
 
 /** The bytes that a value keeps in memory beyond its own; undefined if it is not a buffer. */
@@ -36,7 +37,9 @@ t.test('new, open and full chunks of a stream own their memory', async (t) => {
   const store = await KeyValueStore.open(null);
   const bytes = Buffer.alloc(900);
   const append = (count: number) => {
-    store.transact(() => appendBytes(store, 1, count * bytes.length, bytes));
+    store.transact(() =>
+      appendBytes(store, 1, count * bytes.length, bytes, { place: 1, timeMs: 1, check: 1 }),
+    );
     return rawOf(store).cached(chunkKey(1, 0));
   };
   t.equal(excessOf(append(0)), 0);
@@ -62,7 +65,9 @@ t.test('a dead letter owns its memory', async (t) => {
     dueMs: 0,
     sinceMs: 0,
   };
-  store.transact(() => addLetter(store, group, parked, 'text/plain', Buffer.alloc(10)));
+  const step = { store, timeMs: 0, isLimitsVersion: true, stamps: undefined };
+  const stream = { contentType: 'text/plain' } as StreamRecord;
+  store.transact(() => addLetter(step, group, parked, stream, Buffer.alloc(10)));
   const excess = [...store.entries()].flatMap(([key]) => excessOf(rawOf(store).cached(key)) ?? []);
   t.strictSame(excess, [0]);
 });

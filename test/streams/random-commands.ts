@@ -29,7 +29,8 @@ export function randomCommands({ below, pick }: Dice) {
       const ttlSeconds = some(4, 1 + below(60));
       return [{ op: 'create', path, contentType, isClosed: false, ttlSeconds, ...fork }, bytes];
     }
-    const tail = offsetToken(stream, Math.max(0, stream.tail - (some(8, 1) ?? 0)));
+    const position = Math.max(0, stream.tail - (some(8, 1) ?? 0));
+    const tail = offsetToken(stream, { position, check: stream.tailCheck });
     tails.set(path, [...(tails.get(path) ?? []).slice(-8), tail]);
     if (below(stream.isClosed ? 3 : 20) === 0) return [{ op: 'delete', path }, Buffer.alloc(0)];
     const producer = some(8, { id: 'p', epoch: below(2), sequence: below(3) });
@@ -73,7 +74,9 @@ export function groupCommand({ below, pick }: Dice, store: KeyValues, strays = f
   let letterBytes = 0;
   const settlements = cursors.map((item): Settlement => {
     const end = item.letter?.end ?? item.removedTail ?? streamAt(store, item.path)?.tail ?? 0;
+    const check = streamAt(store, item.path)?.tailCheck;
     const lease = {
+      check,
       key: keyOf(item),
       fence: item.fence ?? 'stale',
       position: item.position,
@@ -89,7 +92,7 @@ export function groupCommand({ below, pick }: Dice, store: KeyValues, strays = f
       };
     const hasLetter = below(2) === 0 || undefined;
     if (hasLetter) letterBytes += end - item.position;
-    return { ...lease, outcome: 'park', failure: { error: 'no', end }, hasLetter };
+    return { ...lease, outcome: 'park', failure: { error: 'no', end, check }, hasLetter };
   });
   const limits = {
     leaseMs: below(2000),

@@ -5,7 +5,8 @@ import type { Reply } from '../../streams/state/rejected.js';
 import { applyCommand } from '../../streams/state/apply.js';
 import type { StreamCommand } from '../../streams/state/stream-command.js';
 import { encodeCommand } from '../../streams/state/stream-command.js';
-import { positionOf, readPage } from '../../streams/state/stream-page.js';
+import { pointOf } from '../../streams/state/stream-offsets.js';
+import { readPage } from '../../streams/state/stream-page.js';
 import { producersMax } from '../../streams/state/stream-producers.js';
 import { offsetToken, streamAt } from '../../streams/state/stream-record.js';
 
@@ -48,7 +49,7 @@ class Model {
     const stream = streamAt(this.#store, path);
     if (stream === undefined) return ['missing'];
     const pages: string[] = [];
-    for (let position = positionOf(this.#store, stream, token); position < stream.tail;) {
+    for (let position = pointOf(this.#store, stream, token).position; position < stream.tail;) {
       const { bytes, next } = readPage(this.#store, stream, position, bytesMax);
       pages.push(bytes.toString());
       position = next;
@@ -58,7 +59,7 @@ class Model {
 
   token(path: string, position: number): string {
     const stream = streamAt(this.#store, path);
-    return stream === undefined ? 'missing' : offsetToken(stream, position);
+    return stream === undefined ? 'missing' : offsetToken(stream, { position });
   }
 }
 

@@ -90,9 +90,11 @@ export function pagesOf(data: StreamData, stream: StreamRecord): string[] {
 
 /** The visible streams. */
 function streamsIn(store: StreamData): [string, StreamRecord][] {
-  return [...store.entries<StreamRecord>({ prefix: 'stream/' })].filter(
-    ([, { isGone }]) => !isGone,
-  );
+  const keys = store.index.slice('stream/', 0, store.index.count('stream/', 'stream0'));
+  return keys.flatMap((key): [string, StreamRecord][] => {
+    const stream = store.get<StreamRecord>(key);
+    return stream?.isGone === false ? [[key, stream]] : [];
+  });
 }
 
 export function contentOf(data: StreamData) {
@@ -106,7 +108,7 @@ export function extentsIn({ store }: Pick<Gateway, 'store'>) {
 }
 
 /** Replays the log with and without tiering, and returns the untiered store. Throws if any reply differs. */
-export async function replay(entries: readonly Entry[]): Promise<KeyValueStore> {
+export async function replay(entries: readonly Entry[], logId: string): Promise<KeyValueStore> {
   const [tiered, plain] = [await KeyValueStore.open(null), await KeyValueStore.open(null)];
   const codec = new CommandCodec('streams');
   let version = 1;
@@ -115,7 +117,9 @@ export async function replay(entries: readonly Entry[]): Promise<KeyValueStore> 
     if (sent?.kind === 'upgrade') version = Math.max(version, Number(sent.data));
     if (sent?.kind !== 'command') continue;
     const apply = (store: KeyValueStore, command: Buffer) =>
-      store.transact(() => applyCommand({ command, offset, time, store, version })).reply;
+      store.transact(() =>
+        applyCommand({ command, offset, time, store, version, logId, session: sent.session }),
+      ).reply;
     const reply = apply(tiered, sent.data);
     const { command, bytes } = decodeCommand(sent.data);
     if (!('path' in command)) continue;
@@ -128,8 +132,8 @@ export async function replay(entries: readonly Entry[]): Promise<KeyValueStore> 
       encodeCommand(Object.assign(command, { resolved: undefined }), bytes),
     );
     assert.deepEqual(
-      [reply.code, { ...reply.stream, packed: 0, packedTail: 0 }],
-      [expected.code, { ...expected.stream, packed: 0, packedTail: 0 }],
+      [reply.code, { ...reply.stream, packed: 0, packedTail: 0, packedCheck: 0 }],
+      [expected.code, { ...expected.stream, packed: 0, packedTail: 0, packedCheck: 0 }],
     );
   }
   const counts = new Map<string, number>();

@@ -8,8 +8,9 @@ import { applyCommand } from '../../streams/state/apply.js';
 import { hasCode } from '../../streams/state/rejected.js';
 import { existingStream } from '../../streams/state/stream-changes.js';
 import { encodeCommand } from '../../streams/state/stream-command.js';
-import { positionOf, readPage } from '../../streams/state/stream-page.js';
-import { offsetToken } from '../../streams/state/stream-record.js';
+import { issuedOffset, pointOf } from '../../streams/state/stream-offsets.js';
+import { readPage } from '../../streams/state/stream-page.js';
+import { offsetToken, tailOf } from '../../streams/state/stream-record.js';
 import { enableTiering } from '../../streams/tiering/enable.js';
 import { backlogBytesMax } from '../../streams/tiering/hot-data.js';
 import { hotItems } from '../../streams/tiering/pack-items.js';
@@ -53,19 +54,18 @@ t.test('tiering requires an archive', async (t) => {
 t.test('existing data is packed, and forks and trims find their positions in it', async (t) => {
   const { gateway, run } = await enabled();
   t.match(extentsIn(gateway), [{ streamBytes: 9 }]);
-  const token = (position: number) => offsetToken(existingStream(gateway.store, 's'), position);
+  const token = (position: number) =>
+    run(gateway.read('s', (data, stream) => issuedOffset(data, stream, position)));
+  const [first, second, third] = [await token(0), await token(4), await token(6)];
   await run(
     gateway.submit({ ...create('f'), source: 's', anchor: '-1', skip: 1 }, Buffer.from('7,')),
   );
   t.equal(await run(read(gateway, 'f')), '10,7,');
-  await t.rejects(
-    run(gateway.submit({ ...append('s'), trimBefore: token(4) })),
-    /inside a message/,
-  );
-  await run(gateway.submit({ ...append('s'), trimBefore: token(6) }, Buffer.from('40,')));
+  await t.rejects(run(gateway.submit({ ...append('s'), trimBefore: second })), /inside a message/);
+  await run(gateway.submit({ ...append('s'), trimBefore: third }, Buffer.from('40,')));
   t.equal(await run(read(gateway, 's')), '30,40,');
   const resolved = { id: existingStream(gateway.store, 's').id, start: 0, position: 0 };
-  const stale = gateway.submit({ ...append('s'), trimBefore: token(0), resolved });
+  const stale = gateway.submit({ ...append('s'), trimBefore: first, resolved });
   const error = await run(stale.catch((rejection: unknown) => rejection));
   t.ok(hasCode(error, 'OFFSET_TRIMMED'), 'a position from before a trim is not used');
 });
@@ -89,7 +89,7 @@ t.test('a small cold stream costs two GETs, and an outage is an error', async (t
   const idle = existingStream(fresh.store, 'later');
   t.equal((await run(fresh.submit(append('later'), Buffer.from('2,')))).code, 'DONE');
   const resumed = fresh.read('later', (data, stream) =>
-    readPage(data, stream, positionOf(data, stream, offsetToken(idle, idle.tail))),
+    readPage(data, stream, pointOf(data, stream, offsetToken(idle, tailOf(idle))).position),
   );
   t.equal(String((await run(resumed)).bytes), '2,', 'a reader that was up to date continues');
   bucket.faults = {};

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import t from 'tap';
 import { internal } from '../../../client/internal.js';
 import type { Feed, FeedEntry, FeedReadOptions } from '../../../index.js';
-import { Streams } from '../../../index.js';
-import { appendsInChunk } from '../../../streams/state/chunks.js';
+import { LogLogError, Streams } from '../../../index.js';
+import { appendsInChunk } from '../../../streams/state/chunk-format.js';
 import { entriesIn } from '../../../streams/state/feed-entries.js';
 import { backUp, restore, startAlone } from '../../../testing/disaster-recovery.js';
 import { MemoryDisk } from '../../../testing/memory-disk.js';
@@ -36,6 +36,8 @@ interface Model {
   streams: Map<string, number>;
   /** The last serial when each stream was created. */
   createdAt: Map<string, number>;
+  /** Each trimmed append, with the serial of its trim. `isRemoved` is set once its stream is gone. */
+  trimmed: { serial: number; path: string; trim: number; isRemoved: boolean }[];
   /** The serial of the feed; 0 while there is none. */
   feed: number;
 }
@@ -43,6 +45,8 @@ interface Model {
 interface Seen extends Append {
   readonly position: string;
   readonly feed: number;
+  /** The last serial when it was first read. */
+  readonly readAt: number;
 }
 
 class Run {
@@ -51,9 +55,17 @@ class Run {
     serials: new Set(),
     streams: new Map(),
     createdAt: new Map(),
+    trimmed: [],
     feed: 0,
   };
-  readonly counts = { lostOffsets: 0, lostPositions: 0, resumed: 0, earlier: 0, extents: 0 };
+  readonly counts = {
+    lostOffsets: 0,
+    lostPositions: 0,
+    resumed: 0,
+    gaps: 0,
+    earlier: 0,
+    extents: 0,
+  };
   readonly #cluster: SimulatedCluster;
   readonly #dice: Dice;
   readonly #gateways: Streams[];
@@ -94,6 +106,9 @@ class Run {
       const last = own[below(own.length + 1)];
       if (last === undefined) return;
       await this.#streams.trim(path, last.nextOffset);
+      const trim = (this.#serial += 1);
+      for (const { serial } of own.filter((each) => each.serial <= last.serial))
+        model.trimmed.push({ serial, path, trim, isRemoved: false });
       model.appends = model.appends.filter(
         (each) => each.path !== path || each.serial > last.serial,
       );
@@ -122,6 +137,7 @@ class Run {
 
   #forget(path: string): void {
     this.model.streams.delete(path);
+    for (const each of this.model.trimmed) each.isRemoved ||= each.path === path;
     this.model.appends = this.model.appends.filter((each) => each.path !== path);
   }
 
@@ -173,10 +189,7 @@ class Run {
   }
 
   get expected(): Append[] {
-    const covered = this.model.appends.filter(({ path }) => path.startsWith(prefix));
-    const earlier = covered.filter(({ isEarlier }) => isEarlier);
-    earlier.sort((a, b) => (a.path === b.path ? a.serial - b.serial : a.path < b.path ? -1 : 1));
-    return [...earlier, ...covered.filter(({ isEarlier }) => !isEarlier)];
+    return this.model.appends.filter(({ path }) => path.startsWith(prefix));
   }
 
   async check(): Promise<void> {
@@ -190,13 +203,18 @@ class Run {
     for (const [i, { position, time }] of entries.entries()) {
       const before = entries[i - 1];
       assert.ok(before === undefined || (before.position < position && before.time <= time));
-      const seen = { ...(expected[i] as Append), position, feed: this.model.feed };
+      const seen = {
+        ...(expected[i] as Append),
+        position,
+        feed: this.model.feed,
+        readAt: this.#serial,
+      };
       assert.equal(this.#seen.get(position)?.serial ?? seen.serial, seen.serial, 'no reuse');
-      this.#seen.set(position, seen);
+      if (!this.#seen.has(position)) this.#seen.set(position, seen);
     }
     this.counts.earlier += expected.filter(({ isEarlier }) => isEarlier).length;
     for (let i = 0; i < 4 && entries.length > 0; i += 1) await this.#checkRange(feed, entries);
-    for (let i = 0; i < 6 && this.#seen.size > 0; i += 1) await this.#checkResume(feed, entries);
+    for (let i = 0; i < 6 && this.#seen.size > 0; i += 1) await this.#checkResume(feed);
     this.counts.extents += extentsIn(gatewayOf(this.#streams)).length;
   }
 
@@ -224,20 +242,35 @@ class Run {
   }
 
   /** From a position that was read at any time before, whose append may be removed or lost. */
-  async #checkResume(feed: Feed<string>, entries: FeedEntry<string>[]): Promise<void> {
+  async #checkResume(feed: Feed<string>): Promise<void> {
     const {
       position: from,
       serial,
       feed: serialOfFeed,
+      readAt,
     } = this.#dice.pick([...this.#seen.values()]);
-    const reading = all(feed.read({ from }));
     if (serialOfFeed !== this.model.feed || !this.model.serials.has(serial)) {
-      assert.equal(await codeOf(reading), 'HISTORY_CHANGED');
+      assert.equal(await codeOf(all(feed.read({ from }))), 'HISTORY_CHANGED');
       this.counts.lostPositions += Number(serialOfFeed === this.model.feed);
       return;
     }
-    const wanted = entries.filter(({ position }) => position > from);
-    assert.deepEqual(positionsOf(await reading), positionsOf(wanted));
+    const gaps = this.model.trimmed.filter(
+      (each) => each.path.startsWith(prefix) && each.serial > serial && each.trim > readAt,
+    );
+    const firstGap = Math.min(...gaps.flatMap((each) => (each.isRemoved ? [] : each.serial)));
+    const wanted = this.expected.filter((each) => each.serial > serial);
+    const found: FeedEntry<string>[] = [];
+    try {
+      for await (const entry of feed.read({ from })) found.push(entry);
+      assert.equal(firstGap, Infinity, 'the read has passed a gap');
+    } catch (error) {
+      if (!(error instanceof LogLogError) || error.code !== 'OFFSET_TRIMMED') throw error;
+      assert.ok(gaps.length > 0, 'the read has failed without a gap');
+      assert.ok((wanted[found.length - 1]?.serial ?? 0) < firstGap, 'the read has failed too late');
+      found.push(...(await all(feed.read({ from: error.position }))));
+      this.counts.gaps += 1;
+    }
+    assertSame(found, wanted, 'a resumed read');
     this.counts.resumed += 1;
   }
 
@@ -281,7 +314,8 @@ function gatewayOf(streams: Streams) {
 }
 
 function positionsOf(entries: readonly FeedEntry[]): string[] {
-  return entries.map(({ position }) => position);
+  // The horizon depends on where the read began.
+  return entries.map(({ position }) => position.replace(/t\d+$/, ''));
 }
 
 function assertSame(
@@ -358,10 +392,11 @@ function checkIndexSize(streams: Streams, run: Run): void {
   const { store } = gatewayOf(streams);
   let [indexed, stored] = [0, 0];
   for (const [key, value] of store.entries<Buffer>({ prefix: 'data/' })) {
-    if (/^data\/\d+\/p\//.test(key)) indexed += entriesIn(value).length;
-    if (/^data\/\d+\/@/.test(key)) stored += appendsInChunk(value);
+    if (/^data\/\d+\/p\//.test(key))
+      indexed += entriesIn(value).filter(({ trim }) => trim === undefined).length;
+    if (/^data\/\d+\/@/.test(key)) stored += appendsInChunk(value, true);
   }
-  assert.ok(indexed >= run.expected.filter(({ isEarlier }) => !isEarlier).length);
+  assert.ok(indexed >= run.expected.length);
   assert.ok(indexed <= stored, `${indexed} entries for ${stored} appends`);
 }
 

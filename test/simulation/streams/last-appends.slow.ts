@@ -281,7 +281,7 @@ t.test(
   simulated(async (t, { open }) => {
     await using streams = await open();
     const [offset = ''] = await numbers(streams, 'a', 2);
-    const inside = offset.replace(/2$/, '1');
+    const inside = offset.replace(/2(_[\da-f]{12})$/, '1$1');
     const cases: [object, RegExp][] = [
       ...[-1, 1.5, '5', null, Infinity, 100_001].map((last): [object, RegExp] => [
         { last },
@@ -292,7 +292,7 @@ t.test(
       [{ last: 1, before: offset, follow: true }, /omit it or follow/],
       [{ last: 1, before: 'x' }, /a stream offset/],
       [{ last: 1, before: inside }, /inside a message/],
-      [{ last: 1, before: offset.replace(/2$/, '9') }, /beyond the end/],
+      [{ last: 1, before: offset.replace(/2_[\da-f]{12}$/, '9') }, /beyond the end/],
     ];
     for (const [options, message] of cases)
       await t.rejects(all(streams.read('a', options as StreamReadOptions)), message);

@@ -10,7 +10,7 @@ import { sharedRangesMax } from '../../../streams/state/shared-ranges.js';
 import { limitsVersion } from '../../../streams/state/stream-command.js';
 import { readBytes } from '../../../streams/state/stream-page.js';
 import type { Limits, StreamRecord } from '../../../streams/state/stream-record.js';
-import { offsetToken, streamAt } from '../../../streams/state/stream-record.js';
+import { streamAt } from '../../../streams/state/stream-record.js';
 import { sweepCommand } from '../../../streams/state/sweep.js';
 import { HotData } from '../../../streams/tiering/hot-data.js';
 import type { Dice } from '../../../testing/seeded-random.js';
@@ -75,7 +75,7 @@ class LimitsRun {
       this.#models.delete(path);
     } else if (kind === 4) {
       model.start = pick([model.start, ...model.appends.map(({ end }) => end)]);
-      const trimBefore = offsetToken(recordOf(streams, path), model.start);
+      const trimBefore = streams.offsetAt(path, model.start);
       const { id, start } = recordOf(streams, path);
       streams.apply({
         ...append(path),
@@ -274,7 +274,7 @@ t.test('an append after a complete trim does not extend a chunk that a fork keep
   streams.apply(append('source'), 'x'.repeat(5000));
   streams.apply({
     ...append('source'),
-    trimBefore: offsetToken(recordOf(streams, 'source'), 5006),
+    trimBefore: streams.offsetAt('source', 5006),
   });
   streams.apply(append('source'), 'new');
   t.same(

@@ -3,10 +3,11 @@ import t from 'tap';
 import type { KeyValues } from '../../../machine/store/key-values.js';
 import type { StreamCommand } from '../../../streams/state/stream-command.js';
 import { encodeCommand } from '../../../streams/state/stream-command.js';
+import { rawOf } from '../../../machine/store/key-values.js';
 import { applyCommand } from '../../../streams/state/apply.js';
 import { readPage } from '../../../streams/state/stream-page.js';
 import type { StreamRecord } from '../../../streams/state/stream-record.js';
-import { offsetToken, padded } from '../../../streams/state/stream-record.js';
+import { offsetToken, padded, startOf, tailOf } from '../../../streams/state/stream-record.js';
 import type { Dice } from '../../../testing/seeded-random.js';
 import { simulate } from '../../../testing/simulate.js';
 import { firstSeed, runs } from '../../support/seeds.js';
@@ -61,7 +62,9 @@ function check(store: KeyValues): void {
   const all = [...streams.values()];
   tokens = [
     '-1',
-    ...all.flatMap((stream) => [stream.start, stream.tail].map((at) => offsetToken(stream, at))),
+    ...all.flatMap((stream) =>
+      [startOf(stream), tailOf(stream)].map((at) => offsetToken(stream, at)),
+    ),
   ];
   const fail = (what: string) => {
     throw new Error(`${what}: ${JSON.stringify([...streams])}`);
@@ -72,7 +75,7 @@ function check(store: KeyValues): void {
     if (stream.isGone && forks === 0) fail(`${path} should have gone`);
     let position = stream.start;
     while (position < stream.tail) {
-      const { next, bytes } = readPage(store, stream, position);
+      const { next, bytes } = readPage(rawOf(store), stream, position);
       if (next <= position || bytes.length !== next - position) fail(`${path} ends at ${position}`);
       position = next;
     }

@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import t from 'tap';
+import { storedIdOf } from '../../../proto/machine-log.js';
 import { internal } from '../../../client/internal.js';
 import type { Entry } from '../../../proto/entries.js';
 import { LogLogError } from '../../../proto/errors.js';
@@ -118,7 +119,11 @@ class Run {
       cold.read((data) => [contentOf(data), machine.applied] as const),
     );
     await this.#record();
-    const model = await replay(this.#entries.filter(({ offset }) => offset < applied));
+    const logId = storedIdOf(gateway.parts.client[internal].view.identity().clusterId ?? '');
+    const model = await replay(
+      this.#entries.filter(({ offset }) => offset < applied),
+      logId,
+    );
     assert.deepEqual(content, contentOf(model));
     this.extents += extentsIn(gateway).length;
   }
