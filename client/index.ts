@@ -20,7 +20,12 @@ export type { ClusterStatus, ReachableNode, UnreachableNode } from './calls.js';
 export type { Client, StatusOptions } from './client.js';
 export type { ConnectOptions } from './connect.js';
 export { connect } from './connect.js';
-export type { LogConsumeOptions, LogDelivery, LogWorker } from './consume/consume-options.js';
+export type {
+  Checkpoint,
+  LogConsumeOptions,
+  LogDelivery,
+  LogWorker,
+} from './consume/consume-options.js';
 export type { Cursor } from './read/cursor.js';
 export type { AdoptLogOptions, CreateLogOptions, Logs, MoveLogOptions } from './logs.js';
 export type { Appended } from './write/outgoing-batch.js';

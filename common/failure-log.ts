@@ -31,7 +31,7 @@ export interface FailureSubject {
 
 interface Attempt {
   readonly path?: string;
-  readonly offset: string | number;
+  readonly offset?: string | number;
   readonly attempt: number;
 }
 

@@ -169,6 +169,8 @@ function streamDetails(command: StreamCommand, bytes: Buffer): object {
       return { chunks: command.chunks.length };
     case 'delete':
       return { expect: command.ifMatch };
+    case 'cursor':
+      return { prefix: command.prefix, name: command.name, action: command.action };
     case 'backfill':
     case 'batch':
     case 'touch':

@@ -10,6 +10,7 @@ import type { CallOptions, Limits } from '../../common/call-scope.js';
 import {
   callOptionTypes,
   deferred,
+  explained,
   Scope,
   sleep,
   timeoutMsMax,
@@ -18,34 +19,33 @@ import {
 } from '../../common/call-scope.js';
 import type { Clock } from '../../common/clock.js';
 import { keepingAlive } from '../../common/keep-alive.js';
-import { checkOptions, shown } from '../../common/option-types.js';
+import { checkOptions } from '../../common/option-types.js';
 import { printable } from '../../common/printable.js';
 import { formatElapsed } from '../../common/wording.js';
 import type { CursorHolder } from '../../proto/cursor-lease.js';
+import { crashReason } from '../../proto/cursor-lease.js';
 import type { ErrorCode } from '../../proto/errors.js';
 import { asLogLogError, LogLogError } from '../../proto/errors.js';
-import type { LogBounds } from '../calls.js';
-import type { ClusterView } from '../cluster/cluster-view.js';
-import type { ReadContext } from '../read/read-start.js';
-import { idleCheckMs, slowCheckMs } from '../timing.js';
-import type { Handler, LogConsumeOptions, LogWorker } from './consume-options.js';
+import { callTimeoutMsDefault, idleCheckMs, slowCheckMs } from '../timing.js';
+import { SavedPosition } from './checkpoints.js';
+import type { ConsumerOptions, LogWorker } from './consume-options.js';
 import type { Report } from './consumer-errors.js';
 import { reporterFor } from './consumer-errors.js';
-import type { NamedCursor } from './cursor-commands.js';
-import { cursorCommand, missedEntries } from './cursor-commands.js';
-import type { LeaseReply } from './cursor-lease.js';
+import { cursorCommand, cursorTitle } from './cursor-commands.js';
 import { CursorLease } from './cursor-lease.js';
 import type { JoinGroup } from './deliveries.js';
-import { Deliveries } from './deliveries.js';
-import type { Placement } from './new-cursor.js';
-import { ensureCursor, recreateCursor } from './new-cursor.js';
+import { FailedAttempt } from './deliveries.js';
+import { Progress } from './progress.js';
+import { renew } from './renewals.js';
+import { deliver } from './retries.js';
 import { consumersOf, handlerWaitMsDefault } from './running-consumers.js';
+import type { Attempt, LeaseReply, Place, Source, SourceEnd } from './source.js';
 import { Tenure } from './tenure.js';
 
 const defaults = { leaseMs: 10_000, backoffMs: 1000, closeTimeoutMs: handlerWaitMsDefault };
 
-/** Leaves a save 200 ms to commit, so that a crash repeats at most a second of work. */
-const renewalMsMax = 800;
+/** Without `follow`, so many failures in a row end the consumer. */
+const scriptFailuresMax = 3;
 
 /** How long a handler is awaited after its signal was aborted. */
 const abortGraceMs = 1000;
@@ -66,63 +66,62 @@ const historyCodes: ReadonlySet<ErrorCode> = new Set(['HISTORY_CHANGED', 'OFFSET
 const finalCodes: ReadonlySet<ErrorCode> = new Set(['UNKNOWN_LOG', 'CLOSED']);
 
 /** What `loglog tail` needs beyond the public options. */
-export interface CommandParts extends Pick<Placement, 'lineage' | 'node'> {
-  /** Called when a tenure begins, which is at the saved position. */
+export interface CommandParts<Delivery> {
+  /** Called whenever the entries are read again from the last one that is done. */
   readonly onStart: () => void;
-  readonly joinGroup?: JoinGroup;
+  readonly joinGroup?: JoinGroup<Delivery>;
 }
 
-export interface ConsumerParts {
-  readonly cluster: ClusterView;
-  readonly bounds: LogBounds;
-  readonly cursor: NamedCursor;
-  readonly options: LogConsumeOptions;
-  readonly handler: Handler;
+/** The cursor as it was last seen, and the end of the entries at the start. */
+type Known<At extends Place> = SourceEnd<At> & { readonly offset: At };
+
+export interface ConsumerParts<At extends Place, Delivery extends Attempt> {
+  readonly source: Source<At, Delivery>;
+  readonly options: ConsumerOptions<Delivery, unknown> & { readonly from?: Place | undefined };
+  readonly handler: (delivery: Delivery) => unknown;
   /** With it, the consumer fails where it would stand by. */
-  readonly command?: CommandParts | undefined;
+  readonly command?: CommandParts<Delivery> | undefined;
 }
 
-export class Consumer implements LogWorker {
-  readonly cluster: ClusterView;
-  readonly #parts: ConsumerParts;
-  readonly #clock: Clock;
-  readonly #lease: CursorLease;
-  readonly #renewalMs: number;
+export class Consumer<At extends Place, Delivery extends Attempt> implements LogWorker {
+  readonly source: Source<At, Delivery>;
   /** Whether a caller awaits the end. It gets the errors that a worker would report and outlast. */
-  readonly #isAwaited: boolean;
+  readonly isAwaited: boolean;
+  readonly #parts: ConsumerParts<At, Delivery>;
+  readonly #clock: Clock;
+  readonly #lease: CursorLease<At>;
+  readonly #saved: SavedPosition<At> | undefined;
+  readonly #progress: Progress<At>;
   /** Aborted when no further entry may begin. */
   readonly #running: Scope;
   /** Aborted when the consumer has ended. */
   readonly #life: Scope;
   readonly #ended = deferred<void>();
   readonly #stopped = new LogLogError('CLOSED', 'the consumer was stopped');
-  readonly #report: Report;
-  #tenure: Tenure | undefined;
+  readonly #report: Report<Delivery>;
+  #tenure: Tenure<At> | undefined;
   /** False while this session certainly has no lease. */
   #mayHold = false;
   #isRemoved = false;
-  /** The cursor as it was last seen. */
-  #known = { offset: 0, lineage: 0 };
-  /** The end of the entries at the start. */
-  #dataEnd = 0;
   #lastSaveMs = lastSaveMs.max;
 
-  constructor(parts: ConsumerParts) {
-    const { cluster, cursor, options, command } = parts;
-    const { leaseMs = defaults.leaseMs, follow = true, signal } = options;
-    const { clock } = cluster.environment;
-    this.cluster = cluster;
+  constructor(parts: ConsumerParts<At, Delivery>) {
+    const { source, options, command } = parts;
+    const { leaseMs = defaults.leaseMs, follow = true, checkpoint, signal } = options;
+    const { clock } = source.environment;
+    this.source = source;
+    this.isAwaited = !follow || command !== undefined;
     this.#parts = parts;
     this.#clock = clock;
-    this.#lease = new CursorLease(cluster, cursor.name, leaseMs);
-    this.#renewalMs = Math.min(renewalMsMax, leaseMs / 4);
-    this.#isAwaited = !follow || command !== undefined;
+    this.#lease = new CursorLease(source, leaseMs, checkpoint !== undefined);
+    this.#saved = checkpoint && new SavedPosition(checkpoint, source);
+    this.#progress = new Progress(source, this.#saved, () => this.#tenure);
     this.#life = new Scope(clock, 'the consumer', {});
-    this.#running = new Scope(clock, 'the consumer', { signal }, cluster.closing);
+    this.#running = new Scope(clock, 'the consumer', { signal }, source.closing);
     this.#running.onAbort((reason) => {
       if (reason !== this.#stopped) void this.stop({ timeoutMs: defaults.closeTimeoutMs });
     });
-    this.#report = reporterFor(cluster.environment, cursor, options, this.#life.signal);
+    this.#report = reporterFor(source.environment, source.cursor, options, this.#life.signal);
   }
 
   /** Resolves when the consumer has ended, and its last save has settled. */
@@ -132,25 +131,41 @@ export class Consumer implements LogWorker {
 
   /** Resolves when the cursor exists or, if a caller awaits the end, when the consumer has caught up. */
   async start(): Promise<void> {
-    const consumers = consumersOf(this.cluster.environment);
+    const consumers = consumersOf(this.source.environment);
     // A worker that took the cursor during a shutdown would be cut off within an entry.
-    if (consumers.isShuttingDown && !this.#isAwaited) return this.#end();
+    if (consumers.isShuttingDown && !this.isAwaited) return this.#end();
     consumers.add(this);
+    let known: Known<At>;
     try {
-      await this.#place();
+      known = await this.#place();
     } catch (error) {
       this.#end();
-      if (this.#isAwaited || !consumers.isShuttingDown) throw error;
+      if (this.isAwaited || !consumers.isShuttingDown) throw error;
       return;
     }
-    const run = (this.#isAwaited ? this.#run() : this.#work()).finally(() => this.#end());
-    if (this.#isAwaited) await run;
+    if (!this.isAwaited) consumers.replaceWith(this);
+    const run = (this.isAwaited ? this.#run(known) : this.#work(known)).finally(() => this.#end());
+    if (this.isAwaited) await run;
+  }
+
+  async caughtUp(options: CallOptions = {}): Promise<void> {
+    checkOptions('caughtUp', options, callOptionTypes);
+    const limits = { ...options, timeoutMs: options.timeoutMs ?? callTimeoutMsDefault };
+    const wait = (signal: AbortSignal): Promise<void> => this.#progress.untilCaughtUp(signal);
+    const what = `waiting for ${this.#title}`;
+    await withinLimits(this.#clock, what, limits, wait, this.#life.signal).catch(
+      (error: unknown) => {
+        const { error: reason } = this.#tenure?.failure ?? {};
+        const last = reason === undefined ? undefined : new LogLogError('UNAVAILABLE', reason);
+        throw explained(asLogLogError(error), last);
+      },
+    );
   }
 
   async close(options: CallOptions = {}): Promise<void> {
     checkOptions('close', options, callOptionTypes);
     const { timeoutMs = defaults.closeTimeoutMs, signal } = options;
-    await keepingAlive(this.stop({ timeoutMs, signal }), this.cluster.environment);
+    await keepingAlive(this.stop({ timeoutMs, signal }), this.source.environment);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -182,30 +197,20 @@ export class Consumer implements LogWorker {
     this.#ended.resolve();
   }
 
-  #contextFor(signal: AbortSignal): ReadContext {
-    return { cluster: this.cluster, bounds: this.#parts.bounds, signal };
-  }
-
-  async #place(): Promise<void> {
-    const { cursor, options, command } = this.#parts;
-    const { from, since, last } = options;
-    const placement = { from, since, last, lineage: command?.lineage, node: command?.node };
-    const context = this.#contextFor(this.#running.signal);
-    const { offset, known } = await ensureCursor(context, cursor.name, placement);
-    this.#known = { offset, lineage: known.lineage };
-    this.#dataEnd = known.dataEnd;
-  }
-
-  get #to(): number {
-    return this.#parts.options.follow === false ? this.#dataEnd : Infinity;
+  async #place(): Promise<Known<At>> {
+    const { from, since, last } = this.#parts.options;
+    const { signal } = this.#running;
+    if (from === 'end' || (since ?? last) !== undefined) await this.#saved?.fixStart(signal);
+    return this.source.ensureCursor(signal);
   }
 
   /** Runs as a worker. Never rejects. */
-  async #work(): Promise<void> {
-    await this.#run().catch((error: unknown) => {
+  async #work(known: Known<At>): Promise<void> {
+    await this.#run(known).catch((error: unknown) => {
       // The deletion of a log closes its client, which the application has not asked for.
       if (error !== this.#running.reason || asLogLogError(error).code === 'UNKNOWN_LOG')
         this.#report(error);
+      this.#life.abort(asLogLogError(error));
     });
     // A process that exited now would be restarted by its manager, create the cursor again, and repeat the whole log.
     const { signal } = this.#running;
@@ -214,73 +219,90 @@ export class Consumer implements LogWorker {
   }
 
   /** Resolves when the consumer has caught up, and rejects with the reason of any other end. */
-  async #run(): Promise<void> {
+  async #run(start: Known<At>): Promise<void> {
     try {
-      for (;;) {
-        const tenure = await this.#acquire();
-        if (tenure === undefined || (await this.#serve(tenure))) break;
-        this.#known = { offset: tenure.saved, lineage: tenure.lineage };
+      for (let known = start; ;) {
+        const tenure = await this.#acquire(known);
+        if (tenure === undefined || (await this.#serve(tenure, start.end))) break;
+        known = { end: start.end, offset: tenure.saved, lineage: tenure.lineage };
         this.#tenure = undefined;
       }
     } catch (error) {
       await this.#release().catch((failure: unknown) => this.#report(failure));
-      throw error;
+      throw error instanceof FailedAttempt ? error.cause : error;
     }
     await this.#release();
   }
 
   /** Returns undefined if the cursor has reached the end for which a caller waits. */
-  async #acquire(): Promise<Tenure | undefined> {
+  async #acquire(start: Known<At>): Promise<Tenure<At> | undefined> {
     const { signal } = this.#running;
-    const { command } = this.#parts;
+    const { command, options } = this.#parts;
+    const isDone = async (offset: At): Promise<boolean> =>
+      options.follow === false && (await this.#progress.hasReached(offset, start, signal));
     // A script that finds nothing to do writes nothing. A command is refused even then.
-    if (this.#known.offset >= this.#to && command === undefined) return undefined;
-    for (let waitMs = 0; ; waitMs = this.#isAwaited ? slowCheckMs : idleCheckMs) {
+    if (command === undefined && (await isDone(start.offset))) return undefined;
+    let known = start;
+    for (let waitMs = 0; ; waitMs = this.isAwaited ? slowCheckMs : idleCheckMs) {
       const reply = await this.#tryToAcquire(waitMs);
       const { offset, epoch, lineage, holder } = reply;
-      if (this.#isAwaited && lineage !== this.#known.lineage) throw this.#restored();
+      if (this.isAwaited && lineage !== known.lineage) throw this.#restored();
       if (offset === undefined) {
-        this.#isRemoved = lineage === this.#known.lineage;
+        this.#isRemoved = lineage === known.lineage;
         if (this.#isRemoved) throw this.#removed();
-        await recreateCursor(this.#contextFor(signal), this.#parts.cursor.name, this.#known.offset);
+        await this.source.recreateCursor(known.offset, signal);
         continue;
       }
-      this.#known = { offset, lineage };
-      if (epoch !== undefined) {
-        const onExpiry = (tenure: Tenure): LogLogError => this.#expired(tenure);
-        this.#tenure = new Tenure(this.#clock, { offset, epoch, lineage }, onExpiry);
-        this.#tenure.extend(reply);
-        command?.onStart();
-        return this.#tenure;
-      }
+      known = { ...known, offset, lineage };
+      if (epoch !== undefined) return this.#begin({ ...reply, offset, epoch });
       // A holder that this leader has not heard from may have crashed before the node started.
       if (command !== undefined && holder?.process !== undefined) throw this.#held(holder);
-      if (offset >= this.#to) return undefined;
+      if (await isDone(offset)) return undefined;
     }
   }
 
-  async #tryToAcquire(waitMs: number): Promise<LeaseReply> {
+  async #tryToAcquire(waitMs: number): Promise<LeaseReply<At>> {
     const { signal } = this.#running;
     for (;;) {
       try {
+        // A holder that was alive would have created a missing position.
+        const challenges = waitMs === 0 || (await this.#saved?.isMissing(signal)) === true;
         this.#mayHold = true;
-        const reply = await this.#lease.acquire(waitMs, signal);
+        const reply = await this.#lease.acquire(waitMs, challenges, signal);
         this.#mayHold = reply.epoch !== undefined;
         return reply;
       } catch (error) {
-        if (signal.aborted || this.#isFinal(error)) throw error;
+        if (signal.aborted || this.#isFinal(asLogLogError(error))) throw error;
         this.#report(error);
         await sleep(this.#clock, refusalPauseMs, signal);
       }
     }
   }
 
+  async #begin(reply: LeaseReply<At> & { offset: At; epoch: number }): Promise<Tenure<At>> {
+    const { offset, epoch, lineage, crashes: count = 0 } = reply;
+    // A command's entries cannot end its process.
+    const isSuspect = count > 0 && this.#parts.command === undefined;
+    const crashes = isSuspect
+      ? { count, ...(await this.source.end(this.#running.signal)) }
+      : undefined;
+    if (isSuspect && count > 1)
+      this.#report(new LogLogError('UNAVAILABLE', `${this.#title}: ${crashReason(count)}`));
+    const grant = { offset, epoch, lineage, crashes, hasCheckpoint: this.#saved !== undefined };
+    this.#tenure = new Tenure(this.#clock, grant, (tenure) => this.#expired(tenure));
+    this.#tenure.extend(reply);
+    return this.#tenure;
+  }
+
   /** Returns true when the consumer has caught up, and false when it has to acquire the cursor again. */
-  async #serve(tenure: Tenure): Promise<boolean> {
+  async #serve(tenure: Tenure<At>, end: At): Promise<boolean> {
     const scope = new Scope(this.#clock, 'delivering', {}, this.#running.signal);
     scope.endWith(tenure.ended);
-    const renewing = this.#renew(tenure);
-    const delivering = this.#deliver(tenure, scope.signal);
+    let last: LeaseReply<At> | undefined;
+    const renewing = this.#renew(tenure).then((reply) =>
+      Promise.reject(this.#lost((last = reply).holder)),
+    );
+    const delivering = this.#deliver(tenure, end, scope.signal);
     try {
       await untilAborted(Promise.race([delivering, renewing]), tenure.ended);
       return true;
@@ -290,8 +312,10 @@ export class Consumer implements LogWorker {
       const limits = { timeoutMs: abortGraceMs };
       await withinLimits(this.#clock, 'the handler', limits, () => delivering).catch(() => {});
       if (this.#running.reason !== undefined) throw this.#running.reason;
+      if (last?.isMoved === true && last.offset !== undefined)
+        await this.#obey(tenure, last.offset);
       const { code } = asLogLogError(error);
-      if (code === 'CONDITION_FAILED' || (historyCodes.has(code) && !this.#isAwaited)) return false;
+      if (code === 'CONDITION_FAILED' || (historyCodes.has(code) && !this.isAwaited)) return false;
       throw historyCodes.has(code) ? this.#restored() : error;
     } finally {
       tenure.end(new LogLogError('CLOSED', 'the consumer has ended'));
@@ -299,49 +323,57 @@ export class Consumer implements LogWorker {
     }
   }
 
-  async #deliver(tenure: Tenure, signal: AbortSignal): Promise<void> {
-    const { handler, options, command } = this.#parts;
-    const deliveries = new Deliveries(this.#contextFor(signal), tenure, {
+  #deliver(tenure: Tenure<At>, end: At, signal: AbortSignal): Promise<void> {
+    const { source, handler, options, command } = this.#parts;
+    const { follow = true, backoffMs = defaults.backoffMs, attemptMs } = options;
+    const reading = { source, saved: this.#saved, to: follow ? undefined : end };
+    const handling = {
       handler,
       joinGroup: command?.joinGroup,
-      backoffMs: options.backoffMs ?? defaults.backoffMs,
-      to: this.#to,
-      node: command?.node,
-      onFailure: this.#report,
-    });
-    for (;;) {
-      try {
-        return await deliveries.run();
-      } catch (cause) {
-        const error = this.#explained(asLogLogError(cause));
-        if (signal.aborted || historyCodes.has(error.code) || this.#isFinal(error)) throw error;
-        await deliveries.backOff(tenure.done, error);
-      }
-    }
+      onRead: command?.onStart,
+      attemptMs,
+    };
+    const failuresMax = follow || command !== undefined ? Infinity : scriptFailuresMax;
+    const failing = { backoffMs, failuresMax, isFinal: this.#endsTenure, report: this.#report };
+    return deliver(tenure, { ...reading, ...handling, ...failing }, signal);
   }
 
-  /** Continues while a stopped consumer waits for its handler. Rejects with the reason why the tenure is over. */
-  async #renew(tenure: Tenure): Promise<never> {
-    for (let [delayMs, isRefused] = [this.#renewalMs, false]; ;) {
-      await sleep(this.#clock, delayMs, tenure.ended);
-      const dueMs = this.#clock.monotonicMs() + this.#renewalMs;
-      const reply = await this.#lease.renew(tenure, tenure.ended).catch((error: unknown) => {
-        const { code } = asLogLogError(error);
-        if (tenure.ended.aborted || historyCodes.has(code) || this.#isFinal(error)) throw error;
-        if (!isRefused) this.#report(error);
-      });
-      isRefused = reply === undefined;
-      delayMs = Math.max(0, dueMs - this.#clock.monotonicMs());
-      if (reply === undefined) continue;
-      if (!tenure.accept(reply)) throw this.#lost(reply.holder);
-      tenure.extend(reply);
-    }
+  #renew(tenure: Tenure<At>): Promise<LeaseReply<At>> {
+    const { leaseMs = defaults.leaseMs } = this.#parts.options;
+    const [clock, lease, title] = [this.#clock, this.#lease, this.#title];
+    const failing = { title, isFinal: this.#endsTenure, report: this.#report };
+    return renew(tenure, { clock, lease, leaseMs, ...failing });
+  }
+
+  /**
+   * Carries an operator's move over to the checkpoint. The next acquisition tells the operator that it has succeeded, so a
+   * failure delays that until the operator has stopped waiting.
+   */
+  async #obey({ saved: previous }: Tenure<At>, offset: At): Promise<void> {
+    const obey = async (signal: AbortSignal): Promise<void> => {
+      for (;;) {
+        try {
+          return await this.#saved?.obey(previous, offset, signal);
+        } catch (error) {
+          if (!signal.aborted) this.#report(error);
+          await sleep(this.#clock, abortGraceMs, signal);
+        }
+      }
+    };
+    const limits = { timeoutMs: this.#lease.leaseMs };
+    await withinLimits(
+      this.#clock,
+      `moving the checkpoint of ${this.#title}`,
+      limits,
+      obey,
+      this.#running.signal,
+    ).catch((error: unknown) => this.#report(error));
   }
 
   async #release(): Promise<void> {
     const tenure = this.#tenure;
-    if (!this.#mayHold || this.cluster.closing.aborted) return;
-    const what = `saving cursor ${shown(this.#parts.cursor.name)}`;
+    if (!this.#mayHold || this.source.closing.aborted) return;
+    const what = `saving ${this.#title}`;
     const hasProgress = tenure !== undefined && tenure.done !== tenure.saved;
     // With nothing to save, an outage is not worth waiting for: the lease expires.
     const limits = {
@@ -357,26 +389,23 @@ export class Consumer implements LogWorker {
         throw this.#restored();
       }
     };
-    await withinLimits(this.#clock, what, limits, work, this.cluster.closing).catch(
+    await withinLimits(this.#clock, what, limits, work, this.source.closing).catch(
       (error: unknown) => {
         if (hasProgress) throw error;
       },
     );
   }
 
-  #isFinal(error: unknown): boolean {
-    return this.#isAwaited || finalCodes.has(asLogLogError(error).code);
+  #isFinal({ code }: LogLogError): boolean {
+    return this.isAwaited || finalCodes.has(code);
   }
 
-  #explained(error: LogLogError): LogLogError {
-    const { code, firstOffset } = error;
-    if (code !== 'OFFSET_TRIMMED' || firstOffset === undefined) return error;
-    const message = `${this.#title} ${missedEntries(this.#parts.cursor, firstOffset)}`;
-    return new LogLogError(code, message, { firstOffset });
-  }
+  readonly #endsTenure = (error: LogLogError): boolean =>
+    historyCodes.has(error.code) || this.#isFinal(error);
 
-  #expired(tenure: Tenure): LogLogError {
-    const lease = formatElapsed(this.#lease.noteExpiry(tenure));
+  #expired(tenure: Tenure<At>): LogLogError {
+    this.#lease.noteExpiry(tenure);
+    const lease = formatElapsed(this.#lease.leaseMs);
     const message = `the lease has expired, so the consumer waits until it is renewed; check the cluster, or raise leaseMs (now ${lease}) if the handler blocks the event loop`;
     const error = new LogLogError('UNAVAILABLE', message);
     this.#report(error);
@@ -394,7 +423,7 @@ export class Consumer implements LogWorker {
   #held({ process = '', leaseLeftMs }: CursorHolder): LogLogError {
     const message =
       `${this.#title} is held by ${printable(process)}, whose lease ends in ${Math.ceil(leaseLeftMs / 1000)} s unless it is renewed; ` +
-      `to inspect it without moving it, run ${cursorCommand('show', this.#parts.cursor)}`;
+      `to inspect it without moving it, run ${cursorCommand('show', this.source.cursor)}`;
     return new LogLogError('CONDITION_FAILED', message);
   }
 
@@ -408,6 +437,6 @@ export class Consumer implements LogWorker {
   }
 
   get #title(): string {
-    return `cursor ${shown(this.#parts.cursor.name)}`;
+    return cursorTitle(this.source.cursor);
   }
 }

@@ -1,13 +1,21 @@
 /** The commands that repair a consumer, as errors and findings suggest them. The console's page uses this file too. */
+import { printable } from '../../common/printable.js';
 import { quotedCommand } from '../../common/shell-commands.js';
 
 export interface NamedCursor {
   readonly name: string;
   /** Null or undefined for the default log. */
   readonly log?: string | null | undefined;
+  /** The prefix, for the consumer of a feed. */
+  readonly feed?: string | undefined;
 }
 
-export function logFlags({ log }: NamedCursor): string[] {
+export function cursorTitle({ name, feed }: NamedCursor): string {
+  return `cursor '${printable(name)}'${feed === undefined ? '' : ` of feed '${printable(feed)}'`}`;
+}
+
+export function logFlags({ log, feed }: NamedCursor): string[] {
+  if (feed !== undefined) return ['--feed', feed];
   return log === null || log === undefined ? [] : ['--log', log];
 }
 
@@ -32,4 +40,9 @@ export function missedEntries(cursor: NamedCursor, firstOffset: number): string 
     `has missed entries that were removed, and the log now begins at ${firstOffset}; ` +
     `to continue without them, run ${cursorCommand('set', cursor, ['start'], ['--forward'])}`
   );
+}
+
+/** Completes a sentence about the cursor of a feed that a size or age limit has passed. */
+export function missedAppends(cursor: NamedCursor): string {
+  return `has missed appends that were dropped before it read them; to continue without them, run ${cursorCommand('skip', cursor)}`;
 }

@@ -1,25 +1,15 @@
 /**
- * Passes the entries of one tenure to the handler, one at a time, and repeats each until the handler succeeds. An attempt
- * whose signal was aborted never counts, because a handler may give up by returning.
+ * Passes the entries of one tenure to the handler, one at a time. An attempt whose signal was aborted never counts as a success,
+ * because a handler may give up by returning. After any failure, the entries are read again from the last one that is done.
+ *
+ * With a checkpoint, consecutive entries share a transaction. If that fails, smaller ones follow until one entry fails alone.
  */
-import { reasonOf, sleep, timeoutMsMax } from '../../common/call-scope.js';
+import { deferred, reasonOf, Scope, untilAborted } from '../../common/call-scope.js';
 import type { Clock } from '../../common/clock.js';
-import { describeFailure } from '../../common/failure-text.js';
-import { chainBytes, fieldAt } from '../../proto/batch-layout.js';
-import { BatchReader } from '../../proto/batch-reader.js';
-import type { ChainPoint } from '../../proto/chain-point.js';
-import { reportLengthMax } from '../../proto/cursor-lease.js';
-import type { Entry } from '../../proto/entries.js';
-import { Entries } from '../../proto/entries.js';
-import { isOldRecord } from '../../proto/machine-entries.js';
-import { maskSecrets } from '../../proto/mask-secrets.js';
-import { routeTo } from '../calls.js';
-import type { FeedPage } from '../read/pages.js';
-import { BatchFeed } from '../read/pages.js';
-import type { ReadContext } from '../read/read-start.js';
-import { pageBytesDefault, windowFor } from '../read/read-window.js';
-import type { Handler, LogDelivery } from './consume-options.js';
-import { EntryDelivery } from './entry-delivery.js';
+import { formatElapsed } from '../../common/wording.js';
+import { LogLogError } from '../../proto/errors.js';
+import type { SavedPosition } from './checkpoints.js';
+import type { Attempt, Pending, PendingPage, Place, Source } from './source.js';
 import type { Tenure } from './tenure.js';
 
 /** Handlers that never wait let the event loop run this often, for renewals and signals. */
@@ -28,183 +18,226 @@ const turnMsMax = 50;
 /** While entries take under a millisecond together, the clock is read only once for so many. */
 const entriesPerClockRead = 16;
 
-const doublingsMax = 6;
-
-/** An ID has 128 bits of the chain value, which covers the offset, time and content of its batch and all before it. */
-const idChainDigits = 32;
+/** A transaction takes no further entry beyond either limit. They bound how long it holds locks, and what a failure repeats. */
+const transactionEntriesMax = 1000;
+const transactionMsMax = 250;
 
 /**
  * Adds an entry to the group that the next call of the handler processes, or returns false if that call must come first.
  * An empty group accepts any entry. The handler receives the last entry, and its success completes the whole group.
  */
-export type JoinGroup = (entry: Entry) => boolean;
+export type JoinGroup<Delivery> = (entry: Delivery) => boolean;
 
-interface DeliveredBatch {
-  readonly batchOffset: number;
-  readonly point: ChainPoint;
-  readonly idPrefix: string;
+export interface DeliveryParts<At extends Place, Delivery extends Attempt> {
+  readonly source: Source<At, Delivery>;
+  readonly handler: (delivery: Delivery) => unknown;
+  readonly joinGroup: JoinGroup<Delivery> | undefined;
+  readonly saved: SavedPosition<At> | undefined;
+  readonly attemptMs: number | undefined;
+  /** No entry after it is delivered. */
+  readonly to: At | undefined;
 }
 
-export interface DeliveryParts {
-  readonly handler: Handler;
-  readonly joinGroup: JoinGroup | undefined;
-  readonly backoffMs: number;
-  /** Entries from this offset on are not delivered. */
-  readonly to: number;
-  readonly node: string | undefined;
-  readonly onFailure: (error: unknown, delivery?: LogDelivery) => void;
+/** An attempt that has not succeeded. Without an entry, the checkpoint has failed. */
+export class FailedAttempt<At extends Place, Delivery extends Attempt> extends Error {
+  readonly entry: { readonly offset: At; readonly delivery: Delivery } | undefined;
+
+  constructor(cause: unknown, entry?: FailedAttempt<At, Delivery>['entry']) {
+    super('an attempt has failed', { cause });
+    this.entry = entry;
+  }
 }
 
-export class Deliveries {
-  readonly #context: ReadContext;
-  readonly #tenure: Tenure;
-  readonly #parts: DeliveryParts;
+/** The entries of one transaction. */
+interface Group<Item> {
+  readonly first: Item;
+  last: Item;
+  /** The entries that have begun. */
+  count: number;
+  /** Whether the handler has succeeded for all of them. */
+  hasRun: boolean;
+}
+
+export class Deliveries<At extends Place, Delivery extends Attempt> {
+  readonly #tenure: Tenure<At>;
+  readonly #parts: DeliveryParts<At, Delivery>;
+  readonly #signal: AbortSignal;
   readonly #clock: Clock;
   /** Faster to read than `signal.aborted`. */
   #isStopped: boolean;
   #entriesUntilClockRead = 0;
   #clockReadMs = 0;
   #turnEndMs = 0;
+  /** The entry of the last call of the handler. */
+  #delivery: Delivery | undefined;
+  /** After a failed transaction, the next ones have at most `entries` each, up to this place. */
+  #isolation: { readonly entries: number; readonly end: At } | undefined;
 
-  /** Once the signal of `context` is aborted, no further attempt begins. */
-  constructor(context: ReadContext, tenure: Tenure, parts: DeliveryParts) {
-    this.#context = context;
+  /** Once the signal is aborted, no further attempt begins. */
+  constructor(tenure: Tenure<At>, parts: DeliveryParts<At, Delivery>, signal: AbortSignal) {
     this.#tenure = tenure;
     this.#parts = parts;
-    this.#clock = context.cluster.environment.clock;
-    this.#isStopped = context.signal.aborted;
-    context.signal.addEventListener('abort', () => (this.#isStopped = true), { once: true });
+    this.#signal = signal;
+    this.#clock = parts.source.environment.clock;
+    this.#isStopped = signal.aborted;
+    signal.addEventListener('abort', () => (this.#isStopped = true), { once: true });
   }
 
-  /** Resolves at the offset `to`. Rejects with an error of the read, or with the reason of the signal. */
-  async run(): Promise<void> {
-    const { cluster, bounds, signal } = this.#context;
-    const { done: from, lineage } = this.#tenure;
-    const { to, node, joinGroup } = this.#parts;
-    const window = windowFor(to - from, pageBytesDefault);
-    const options = { from, lineage, window, route: routeTo(node), verify: false };
-    const feed = new BatchFeed(
-      cluster,
-      bounds,
-      { ...options, mayBeginLater: false, skipsReclaimed: true, failsIfFull: false },
-      signal,
-    );
+  /**
+   * Resolves with true at `to`, and with false if it must be called again. Rejects with a `FailedAttempt`, an error of the
+   * read, or the reason of the signal.
+   */
+  async run(): Promise<boolean> {
+    const tenure = this.#tenure;
+    const { source, to, joinGroup, saved } = this.#parts;
+    const reader = source.read({ from: tenure.done, to, lineage: tenure.lineage }, this.#signal);
     try {
-      for (let next = from; next < to;) {
-        const page = await feed.next();
-        this.#tenure.failure = undefined;
-        await (joinGroup ? this.#deliverGroups(page, joinGroup) : this.#deliverPage(page));
-        ({ next } = page);
+      for (let page = await reader.next(); page !== undefined; page = await reader.next()) {
+        tenure.noteRead();
+        if (joinGroup !== undefined) await this.#deliverGroups(page, joinGroup);
+        else if (saved === undefined) await this.#deliverPage(page);
+        else if (!(await this.#transactPage(page, saved))) return false;
       }
+      return true;
     } finally {
-      feed.close();
+      tenure.handling = undefined;
+      reader.close();
     }
   }
 
-  /** Records and reports a failure at an offset, and waits until the next attempt is due. */
-  async backOff(offset: number, error: unknown, delivery?: LogDelivery): Promise<void> {
-    const attempts = (this.#tenure.failure?.attempts ?? 0) + 1;
-    const text = maskSecrets(describeFailure(error, reportLengthMax)).toWellFormed();
-    if (!this.#isStopped) this.#tenure.failure = { offset, attempts, error: text };
-    this.#parts.onFailure(error, delivery);
-    const delayMs = this.#parts.backoffMs * 2 ** Math.min(attempts - 1, doublingsMax);
-    await sleep(this.#clock, Math.min(delayMs, timeoutMsMax), this.#context.signal);
-  }
-
-  /** Moves `entries` to each data batch of the page in turn, up to the offset `to`. */
-  *#batchesOf({ bytes, offset }: FeedPage, entries: Entries): Generator<DeliveredBatch> {
-    for (const batch = new BatchReader(bytes); !batch.isAtEnd; batch.advance()) {
-      if (batch.kind !== 'data') continue;
-      const batchOffset = offset + batch.at;
-      if (batchOffset >= this.#parts.to) return;
-      const chainAt = batch.at + fieldAt.chain;
-      const chain = bytes.toString('hex', chainAt, chainAt + chainBytes);
-      const point = { end: offset + batch.endAt, chain };
-      entries.enter(batch);
-      yield { batchOffset, point, idPrefix: chain.slice(0, idChainDigits) + '-' };
+  /** The handler is awaited here, because another async function would add a promise to every entry. */
+  async #deliverPage(page: PendingPage<At, Delivery>): Promise<void> {
+    const tenure = this.#tenure;
+    for (let item = page.next(); item !== undefined; item = page.next()) {
+      if (this.#mustPause()) await this.#pause();
+      if (item.isEntry) {
+        const { aborts } = tenure;
+        try {
+          await this.#call(item, tenure.begin(item), undefined);
+          if (tenure.aborts !== aborts)
+            throw new LogLogError('CANCELLED', 'the attempt was aborted');
+        } catch (error) {
+          throw this.#failed(error, item);
+        }
+      }
+      tenure.complete(item);
     }
   }
 
   /** A group ends with its page at the latest, so no entry waits for a later one to arrive. */
-  async #deliverGroups(page: FeedPage, joinGroup: JoinGroup): Promise<void> {
-    const entries = new Entries(page.bytes, page.offset, this.#tenure.done, page.logId);
-    let last: { readonly entry: Entry; readonly batch: DeliveredBatch } | undefined;
-    for (const batch of this.#batchesOf(page, entries)) {
-      for (let { value: entry } = entries.next(); entry; { value: entry } = entries.next()) {
-        if (!isOldRecord(entry, page.recordsEnd))
-          while (!joinGroup(entry) && last) await this.#completeGroup(last.entry, last.batch);
-        last = { entry, batch };
-      }
-    }
-    if (last !== undefined) await this.#completeGroup(last.entry, last.batch);
-  }
-
-  async #completeGroup(last: Entry, batch: DeliveredBatch): Promise<void> {
-    const { batchOffset, point, idPrefix } = batch;
-    if (this.#mustPause()) await this.#pause();
-    const delivery = this.#deliveryOf(last, idPrefix + (last.offset - batchOffset), 1);
-    this.#tenure.begun = point.end;
-    try {
-      await this.#parts.handler(delivery);
-      delivery.signal.throwIfAborted();
-    } catch (error) {
-      await this.#retry(last, delivery, error);
-    }
-    this.#tenure.done = last.end;
-    this.#tenure.point = point;
-  }
-
-  /** The first attempt is made here, because another async function would add a promise to every entry. */
-  async #deliverPage(page: FeedPage): Promise<void> {
-    const { bytes, offset, recordsEnd = 0 } = page;
+  async #deliverGroups(
+    page: PendingPage<At, Delivery>,
+    joinGroup: JoinGroup<Delivery>,
+  ): Promise<void> {
     const tenure = this.#tenure;
-    const { handler } = this.#parts;
-    const entries = new Entries(bytes, offset, tenure.done, page.logId);
-    for (const { batchOffset, point, idPrefix } of this.#batchesOf(page, entries)) {
-      for (let { value: entry } = entries.next(); entry; { value: entry } = entries.next()) {
-        if (this.#mustPause()) await this.#pause();
-        if (!isOldRecord(entry, recordsEnd)) {
-          const delivery = this.#deliveryOf(entry, idPrefix + (entry.offset - batchOffset), 1);
-          const { aborts } = tenure;
-          tenure.begun = point.end;
-          try {
-            await handler(delivery);
-            if (tenure.aborts !== aborts) throw reasonOf(delivery.signal);
-          } catch (error) {
-            await this.#retry(entry, delivery, error);
-          }
-        }
-        tenure.done = entry.end;
-        tenure.point = point;
-      }
-    }
-  }
-
-  #deliveryOf(entry: Entry, id: string, attempt: number): LogDelivery {
-    return new EntryDelivery(entry, id, attempt, this.#tenure.signal);
-  }
-
-  /** Resolves when an attempt has succeeded. */
-  async #retry(entry: Entry, first: LogDelivery, firstError: unknown): Promise<void> {
-    const { handler } = this.#parts;
-    for (let [delivery, error] = [first, firstError]; ;) {
-      // A handler that gives up at its signal has not failed.
-      if (!delivery.signal.aborted) await this.backOff(entry.offset, error, delivery);
-      await this.#pause();
-      delivery = this.#deliveryOf(entry, first.id, delivery.attempt + 1);
+    const complete = async (last: Pending<At, Delivery>): Promise<void> => {
+      if (this.#mustPause()) await this.#pause();
       try {
-        await handler(delivery);
-        delivery.signal.throwIfAborted();
-        this.#tenure.failure = undefined;
-        return;
-      } catch (thrown) {
-        error = thrown;
+        await this.#call(last, tenure.begin(last), undefined);
+      } catch (error) {
+        throw this.#failed(error, last);
       }
+      tenure.complete(last);
+    };
+    let last: Pending<At, Delivery> | undefined;
+    for (let item = page.next(); item !== undefined; item = page.next()) {
+      const entry = item.isEntry ? item.deliveryOf(1, tenure.signal, undefined) : undefined;
+      while (entry !== undefined && !joinGroup(entry) && last !== undefined) await complete(last);
+      last = item;
     }
+    if (last !== undefined) await complete(last);
+  }
+
+  /** Resolves with false if the position has changed, or a transaction of several entries has failed. */
+  async #transactPage(page: PendingPage<At, Delivery>, saved: SavedPosition<At>): Promise<boolean> {
+    const tenure = this.#tenure;
+    for (let first = page.next(); first !== undefined; first = page.next()) {
+      if (this.#mustPause()) await this.#pause();
+      const { signal } = tenure;
+      const group = { first, last: first, count: 0, hasRun: false };
+      tenure.handling = first.offset;
+      try {
+        const work = (transaction: unknown): Promise<string> =>
+          this.#fill(group, page, transaction, signal);
+        if (!(await saved.transact(work, signal))) return false;
+      } catch (error) {
+        const { last, count, hasRun } = group;
+        if (count === 0) throw new FailedAttempt(error);
+        if (count === 1 || signal.aborted) throw this.#failed(error, last);
+        // If the commit has failed, any of the entries may be the cause.
+        this.#isolation = { entries: hasRun ? 1 : count - 1, end: last.end };
+        tenure.attempts -= 1;
+        return false;
+      }
+      tenure.complete(group.last);
+    }
+    return true;
+  }
+
+  /** Handles the entries of one transaction, and returns the position after them. */
+  async #fill(
+    group: Group<Pending<At, Delivery>>,
+    page: PendingPage<At, Delivery>,
+    transaction: unknown,
+    signal: AbortSignal,
+  ): Promise<string> {
+    const [tenure, isolation] = [this.#tenure, this.#isolation];
+    const endMs = this.#clock.monotonicMs() + transactionMsMax;
+    const isAlone = tenure.attempts > 0 || tenure.isCareful;
+    const isIsolated = isolation !== undefined && group.first.end <= isolation.end;
+    const entriesMax = isAlone ? 1 : isIsolated ? isolation.entries : transactionEntriesMax;
+    signal.throwIfAborted();
+    for (let item: typeof group.first | undefined = group.first; item !== undefined;) {
+      group.last = item;
+      if (item.isEntry) {
+        const attempt = (group.count += 1) === 1 ? tenure.begin(item) : 1;
+        tenure.handling = item.offset;
+        await untilAborted(Promise.resolve(this.#call(item, attempt, transaction)), signal);
+      }
+      const isFull = group.count >= entriesMax || this.#clock.monotonicMs() >= endMs;
+      item = isFull || this.#isStopped ? undefined : page.next();
+    }
+    signal.throwIfAborted();
+    group.hasRun = true;
+    return group.last.position;
+  }
+
+  #call(item: Pending<At, Delivery>, attempt: number, transaction: unknown): unknown {
+    const { handler, attemptMs } = this.#parts;
+    if (attemptMs !== undefined) return this.#callWithin(attemptMs, item, attempt, transaction);
+    return handler((this.#delivery = item.deliveryOf(attempt, this.#tenure.signal, transaction)));
+  }
+
+  async #callWithin(
+    attemptMs: number,
+    item: Pending<At, Delivery>,
+    attempt: number,
+    transaction: unknown,
+  ): Promise<void> {
+    const { handler } = this.#parts;
+    const scope = new Scope(this.#clock, 'the attempt', {}, this.#tenure.signal);
+    const late = deferred<never>();
+    const timer = this.#clock.after(attemptMs, () => {
+      const message = `the handler has not finished within attemptMs (${formatElapsed(attemptMs)})`;
+      const error = new LogLogError('DEADLINE', message);
+      late.reject(error);
+      scope.abort(error);
+    });
+    try {
+      this.#delivery = item.deliveryOf(attempt, scope.signal, transaction);
+      await Promise.race([late.promise, handler(this.#delivery)]);
+    } finally {
+      timer.cancel();
+      scope.end();
+    }
+  }
+
+  #failed(error: unknown, { offset }: Pending<At, Delivery>): FailedAttempt<At, Delivery> {
+    return new FailedAttempt(error, this.#delivery && { offset, delivery: this.#delivery });
   }
 
   #mustPause(): boolean {
-    if (this.#isStopped || this.#tenure.isExpired) return true;
+    if (this.#isStopped || this.#tenure.mustWait) return true;
     this.#entriesUntilClockRead -= 1;
     if (this.#entriesUntilClockRead > 0) return false;
     const nowMs = this.#clock.monotonicMs();
@@ -215,7 +248,7 @@ export class Deliveries {
 
   /** Lets the event loop run, and resolves when an attempt may begin. */
   async #pause(): Promise<void> {
-    const { signal } = this.#context;
+    const signal = this.#signal;
     await new Promise<void>((resolve) => this.#clock.soon(resolve));
     this.#tenure.checkLease(this.#clock.monotonicMs());
     await this.#tenure.renewed(signal);

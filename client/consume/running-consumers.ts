@@ -1,13 +1,15 @@
 /** The consumers that are running. A shutdown and the closing of a client let them save their progress. */
 import type { CallOptions } from '../../common/call-scope.js';
 import { sharedAcrossCopies } from '../../proto/copies.js';
-import type { ClusterView, Environment } from '../cluster/cluster-view.js';
+import type { Environment } from '../cluster/cluster-view.js';
+import type { Attempt, Place, Source } from './source.js';
 
 /** How long a shutdown or `close` waits for the current entries, as for running jobs. */
 export const handlerWaitMsDefault = 30_000;
 
 interface Consumer {
-  readonly cluster: ClusterView;
+  readonly source: Pick<Source<Place, Attempt>, 'owner' | 'key' | 'cursor'>;
+  readonly isAwaited: boolean;
   readonly ended: Promise<unknown>;
   stop(limits: CallOptions): Promise<unknown>;
 }
@@ -21,6 +23,18 @@ export class RunningConsumers {
     void consumer.ended.then(() => this.#consumers.delete(consumer));
   }
 
+  /** Stops the earlier workers of the same client and cursor. After a hot reload, they would go on with the old handler. */
+  replaceWith(worker: Consumer): void {
+    const { owner, key, cursor } = worker.source;
+    for (const each of this.#consumers) {
+      if (each === worker) return;
+      const { source, isAwaited } = each;
+      const isSame =
+        source.owner === owner && source.key === key && source.cursor.name === cursor.name;
+      if (isSame && !isAwaited) void each.stop({ timeoutMs: handlerWaitMsDefault });
+    }
+  }
+
   /** Ends every consumer after its current entry, and waits for its last save. */
   async shutDown(signal: AbortSignal): Promise<void> {
     this.isShuttingDown = true;
@@ -29,8 +43,8 @@ export class RunningConsumers {
   }
 
   /** Like `shutDown`, for the consumers that `isOwn` selects. Returns undefined if there are none. */
-  stop(timeoutMs: number, isOwn: (log: ClusterView) => boolean): Promise<unknown> | undefined {
-    const own = [...this.#consumers].filter(({ cluster }) => isOwn(cluster));
+  stop(timeoutMs: number, isOwn: (owner: object) => boolean): Promise<unknown> | undefined {
+    const own = [...this.#consumers].filter(({ source }) => isOwn(source.owner));
     if (own.length === 0) return undefined;
     return Promise.all(own.map((consumer) => consumer.stop({ timeoutMs })));
   }

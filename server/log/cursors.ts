@@ -10,12 +10,19 @@ export type Cursors = ReadonlyMap<string, number>;
 
 export { isProtected, machineCursors, referenceCursors } from '../../proto/protective-cursors.js';
 
-/** Says which consumer may move a cursor. It lasts until a batch saves the cursor without it. */
+/**
+ * Says which consumer may move a cursor. It lasts until a batch saves the cursor without it. A cursor with a checkpoint
+ * always has one, which permits nothing if its epoch is 0. Its session is then 0 after a release, or else that of the holder
+ * that has to obey an operator's move.
+ */
 export interface Hold {
   /** The offset of the batch that began the hold. */
   readonly epoch: number;
   readonly session: number;
   readonly leaseMs: number;
+  /** The earlier holders in a row that have ended at the cursor's offset without a release. */
+  readonly crashes?: number;
+  readonly hasCheckpoint?: boolean;
 }
 
 /** By the name of the cursor. */
@@ -43,7 +50,7 @@ export function withHold(before: Holds, body: Buffer): Holds {
 function recordIn(body: Buffer): [name: string, ...numbers: number[]] {
   const entries = checkEntries(body);
   assert(
-    entries.ok && [1, 2, 5].includes(entries.count),
+    entries.ok && [1, 2, 5, 7].includes(entries.count),
     'a cursor has a name, and perhaps an offset and a hold',
   );
   const texts: string[] = [];
@@ -68,12 +75,17 @@ function withValue<Value>(
 }
 
 function numbersOf(hold: Hold | undefined): number[] {
-  return hold === undefined ? [] : [hold.epoch, hold.session, hold.leaseMs];
+  if (hold === undefined) return [];
+  const { epoch, session, leaseMs, crashes = 0, hasCheckpoint = false } = hold;
+  const more = crashes > 0 || hasCheckpoint ? [crashes, Number(hasCheckpoint)] : [];
+  return [epoch, session, leaseMs, ...more];
 }
 
-function holdOf([epoch, session, leaseMs]: readonly number[]): Hold | undefined {
+function holdOf(numbers: readonly number[]): Hold | undefined {
+  const [epoch, session, leaseMs, crashes = 0, flag = 0] = numbers;
   if (epoch === undefined || session === undefined || leaseMs === undefined) return undefined;
-  return { epoch, session, leaseMs };
+  const more = { ...(crashes > 0 && { crashes }), ...(flag > 0 && { hasCheckpoint: true }) };
+  return { epoch, session, leaseMs, ...more };
 }
 
 export function cursorsFromJson(value: unknown): Cursors {
@@ -91,16 +103,12 @@ export function holdsToJson(holds: Holds): unknown {
 
 export function holdsFromJson(value: unknown): Holds {
   return new Map(
-    asList(value, "the log's holds").map((hold) => {
-      const [name, epoch, session, leaseMs] = asList(hold, 'a hold');
-      return [
-        asText(name, "a hold's cursor"),
-        {
-          epoch: asCount(epoch, "a hold's epoch"),
-          session: asCount(session, "a hold's session"),
-          leaseMs: asCount(leaseMs, "a hold's lease"),
-        },
-      ];
+    asList(value, "the log's holds").map((fields) => {
+      const [name, ...rest] = asList(fields, 'a hold');
+      const count = (index: number): number => asCount(rest[index], 'a number of a hold');
+      const hold = holdOf(Array.from({ length: Math.max(3, rest.length) }, (_, i) => count(i)));
+      assert(hold !== undefined, 'a hold has three numbers');
+      return [asText(name, "a hold's cursor"), hold];
     }),
   );
 }

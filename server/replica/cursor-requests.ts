@@ -66,7 +66,9 @@ export class CursorRequests {
       await orderer.saveCursor(name, saved, hold);
       return;
     }
-    const saving = orderer.saveCursor(name, offset);
+    if (orderer.problem !== undefined && hold?.hasCheckpoint === true) throw orderer.problem;
+    const kept = offset === undefined ? undefined : cursorLeases.holdAfterMove(name);
+    const saving = orderer.saveCursor(name, offset, kept);
     cursorLeases.noteChanged(name);
     await saving;
   }

@@ -1,80 +1,29 @@
 /** `streams.feed`: the appends of all streams under a prefix, in one order. */
-import type { ReadOptions } from '../../client/read/read-options.js';
-import { checkOneStart, sinceType, timeOf } from '../../client/read/read-options.js';
+import { checkConsumeArguments, consumeTypes } from '../../client/consume/consume-options.js';
+import type { LogWorker } from '../../client/consume/consume-options.js';
+import { Consumer } from '../../client/consume/consumer.js';
+import { checkOneStart, sinceType } from '../../client/read/read-options.js';
 import { reasonOf, Scope, untilAborted } from '../../common/call-scope.js';
 import type { OnInterrupt } from '../../common/interruptible.js';
 import { interruptible } from '../../common/interruptible.js';
-import { noteDelivery } from '../../common/keep-alive.js';
+import { keepingAlive, noteDelivery } from '../../common/keep-alive.js';
 import type { OptionTypes } from '../../common/option-types.js';
 import { checkNoOptions, checkOptions, optionTypes, shown } from '../../common/option-types.js';
 import { canonicalName } from '../../common/stream-names.js';
 import { LogLogError } from '../../proto/errors.js';
-import type { FeedPage, FeedRange, FeedScan } from '../service/feed-reads.js';
+import type { FeedPage } from '../service/feed-reads.js';
 import type { StreamService } from '../service/stream-service.js';
 import { shuttingDown } from '../service/watchers.js';
-import type { StoredEntry } from '../state/feed-entries.js';
-import { entriesIn, pathOf } from '../state/feed-entries.js';
-import { FeedPositions, isPosition } from '../state/feed-positions.js';
+import { entriesIn } from '../state/feed-entries.js';
+import { FeedPositions } from '../state/feed-positions.js';
 import { schedulesPrefix } from '../state/groups.js';
-import { asArray } from '../state/json-messages.js';
 import { textBytesMax } from '../state/stream-limits.js';
-import { offsetToken } from '../state/stream-record.js';
-import type { StreamPosition } from './call-arguments.js';
 import { checkNotPattern, invalid } from './call-arguments.js';
 import { callError, throwCallError } from './call-errors.js';
 import { throughOutages } from './direct-reads.js';
-
-/** Options of `feed.read`. Without any, it reads from the start of the feed to its current end. */
-export interface FeedReadOptions {
-  /** Starts after this position, or at `'start'` or `'end'`. The default is `'start'`. */
-  readonly from?: string | undefined;
-  /**
-   * Starts at the first append that was made at or after this time. It accepts a Date, Unix time in milliseconds, or text such
-   * as `'10m'` or `'2026-01-31'`.
-   */
-  readonly since?: ReadOptions['since'];
-  /** Starts this many appends before `to`, or before the end. They are still returned in commit order. */
-  readonly last?: number | undefined;
-  /** Stops after the append with this position. */
-  readonly to?: string | undefined;
-  /** Stops after this many appends; unlimited by default. */
-  readonly limit?: number | undefined;
-  /** Waits for new appends indefinitely. By default, reading stops at the current end. */
-  readonly follow?: boolean | undefined;
-  /** Aborting it ends the loop: normally with `follow`, and otherwise with CANCELLED, or DEADLINE for a timeout. */
-  readonly signal?: AbortSignal | undefined;
-}
-
-/** One append to a stream of a feed. `nextOffset` is the offset after it in that stream. */
-export interface FeedEntry<Message = unknown> extends StreamPosition {
-  /** The path of the stream, percent-encoded. */
-  readonly path: string;
-  /** An opaque string that sorts in the order of the feed. Pass it as `from` to resume after this append. */
-  readonly position: string;
-  /** When the leader ordered the append. It is later for one that a release before 0.14.0 has stored before the feed existed. */
-  readonly time: Date;
-  /** The bytes of the append. In a JSON stream, they are a JSON array. */
-  readonly data: Buffer;
-  /** The messages of a JSON stream. Empty for other streams. */
-  readonly messages: Message[];
-}
-
-/** The appends of all streams under a prefix, in commit order. */
-export interface Feed<Message = unknown> {
-  /**
-   * Reads everything that was acknowledged before the loop starts, except streams that have been deleted or have expired. It
-   * fails with OFFSET_TRIMMED at an append that was trimmed since the first of the reads that `from` continues.
-   */
-  read(options?: FeedReadOptions): AsyncGenerator<FeedEntry<Message>, void>;
-  /** Removes the feed and its index permanently, which invalidates its positions. The streams remain. */
-  remove(): Promise<void>;
-}
-
-const positionType = {
-  what: "the position of a feed's entry, 'start' or 'end'",
-  code: 'OFFSET_INVALID',
-  accepts: (value: unknown): boolean => value === 'start' || value === 'end' || isPosition(value),
-} as const;
+import type { Feed, FeedConsumeOptions, FeedEntry, FeedReadOptions } from './feed-options.js';
+import { entryOf, locate, positionType, skipsTrimmed } from './feed-pages.js';
+import { FeedSource } from './feed-source.js';
 
 const readTypes: OptionTypes<FeedReadOptions> = {
   from: positionType,
@@ -108,7 +57,7 @@ export async function findFeed<Message>(
   return exists ? feedAt(service, prefix) : undefined;
 }
 
-function checkedPrefix(name: string): string {
+export function checkedPrefix(name: string): string {
   if (typeof name !== 'string')
     throw invalid(`the prefix of a feed must be a string such as 'orders/', got ${shown(name)}`);
   checkNotPattern(name);
@@ -124,11 +73,32 @@ function feedAt<Message>(service: StreamService, prefix: string): Feed<Message> 
   return {
     read: (options = {}) =>
       interruptible((onInterrupt) => entriesOf<Message>(service, prefix, options, onInterrupt)),
+    consume: (name: string, second: unknown, third?: unknown) =>
+      typeof second === 'function' && third === undefined
+        ? consume(service, prefix, name, {}, second)
+        : consume(service, prefix, name, second as FeedConsumeOptions, third),
     async remove(options?: unknown) {
       checkNoOptions('remove', options);
       await service.perform('record', { op: 'feed', prefix, exists: false }).catch(throwCallError);
     },
   };
+}
+
+async function consume(
+  service: StreamService,
+  prefix: string,
+  name: string,
+  options: FeedConsumeOptions,
+  handler: unknown,
+): Promise<LogWorker> {
+  checkConsumeArguments(name, options, handler, { ...consumeTypes, from: positionType });
+  const { from, since, last } = options;
+  const source = new FeedSource(service, prefix, name, { from, since, last });
+  const consumer = new Consumer({ source, options, handler });
+  service.workers.add(consumer);
+  void consumer.ended.then(() => service.workers.delete(consumer));
+  await keepingAlive(consumer.start(), source.environment);
+  return consumer;
 }
 
 async function* entriesOf<Message>(
@@ -152,16 +122,16 @@ async function* entriesOf<Message>(
     const range = await untilAborted(locate(service, prefix, options, ended.signal), ended.signal);
     const to = follow && options.to === undefined ? undefined : range.to;
     let left = options.limit ?? Infinity;
-    const pageAfter = (after: string, skipsTrimmed = false): Promise<FeedPage> => {
+    const pageAfter = (after: string, isFirst = false): Promise<FeedPage> => {
       const limit = Math.min(left, Number.MAX_SAFE_INTEGER);
-      const request = { prefix, after, to, limit, skipsTrimmed };
+      const request = { prefix, after, to, limit, skipsTrimmed: isFirst && skipsTrimmed(options) };
       const read = async (): Promise<FeedPage> => {
         if (ended.signal.aborted) throw new LogLogError('CANCELLED', 'the read has ended');
         return service.perform('feedPage', request, ended.signal);
       };
       return untilAborted(follow ? throughOutages(service, read) : read(), ended.signal);
     };
-    for (let next = pageAfter(range.from, (options.from ?? 'start') === 'start'); ;) {
+    for (let next = pageAfter(range.from, true); ;) {
       const page: FeedPage = await next;
       const entries = entriesIn(page.bytes);
       left -= entries.length;
@@ -187,44 +157,4 @@ async function* entriesOf<Message>(
     scope.end();
     ended.abort(new LogLogError('CANCELLED', 'the read has ended'));
   }
-}
-
-async function locate(
-  service: StreamService,
-  prefix: string,
-  { from = 'start', to = 'end', since, last }: FeedReadOptions,
-  signal: AbortSignal,
-): Promise<FeedRange> {
-  const sinceMs = since === undefined ? undefined : timeOf(since, service.clock.wallMs());
-  await service.order.afterWrites('');
-  let range: FeedRange | undefined;
-  while (range === undefined) {
-    if (signal.aborted) throw reasonOf(signal);
-    ({ range } = await service.perform('locateFeed', { prefix, from, to, sinceMs }));
-  }
-  if (last === undefined || last === Infinity) return range;
-  let scan: FeedScan = { position: range.to, left: last };
-  while (scan.left > 0 && !signal.aborted) {
-    scan = await service.perform('scanFeed', { prefix, ...scan });
-    await service.nextTurn();
-  }
-  return { from: scan.position, to: range.to };
-}
-
-function entryOf<Message>(
-  entry: StoredEntry,
-  positions: FeedPositions,
-  horizon: number,
-): FeedEntry<Message> {
-  const { command, timeMs, offsetId, end, check, isJson, page, dataAt, nextAt } = entry;
-  const [path, bytes] = [pathOf(entry), page.subarray(dataAt, nextAt)];
-  const data = isJson ? asArray(bytes) : Buffer.from(bytes);
-  return {
-    path,
-    position: positions.format(command === 0 ? { path, end } : entry, horizon),
-    time: new Date(timeMs),
-    nextOffset: offsetToken({ id: offsetId }, { position: end, check }),
-    data,
-    messages: isJson ? (JSON.parse(data.toString()) as Message[]) : [],
-  };
 }

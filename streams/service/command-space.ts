@@ -29,6 +29,9 @@ export function freesSpace(command: AnyCommand, bytes: Buffer, store: KeyValues)
     // Workers trim what they have finished. A dead letter is a payload.
     case 'work':
       return true;
+    // Consumers release the trims that wait for them.
+    case 'cursor':
+      return command.action !== 'create';
     case 'feed':
       return !command.exists;
     case 'consumer':

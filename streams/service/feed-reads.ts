@@ -8,14 +8,22 @@ import { encodeEntries, headBytesWith } from '../state/feed-entries.js';
 import { lastTrimOf } from '../state/feed-gaps.js';
 import { feedStart, isAfter, readPosition } from '../state/feed-positions.js';
 import type { Visit } from '../state/feed-walks.js';
-import { feedEnd, placeSince, walkBackward, walkForward } from '../state/feed-walks.js';
+import {
+  entriesUpTo,
+  feedEnd,
+  placeSince,
+  walkBackward,
+  walkForward,
+} from '../state/feed-walks.js';
 import type { Feed } from '../state/feeds.js';
-import { feedChange, feedOf } from '../state/feeds.js';
+import { activeLineagesIn, restoredId } from '../state/lineages.js';
+import { feedChange, feedOf, feedsIn } from '../state/feeds.js';
 import type { Lineages } from '../state/lineages.js';
-import { hasCode } from '../state/rejected.js';
 import { pageBytesMax } from '../state/stream-page.js';
 import { backfill } from './feed-backfills.js';
-import { FeedView } from './feed-view.js';
+import { FeedView, onFeed } from './feed-view.js';
+import type { FeedCursorState, FeedSummary } from './feed-consumers.js';
+import { cursorStateOf, summaryOf } from './feed-consumers.js';
 import type { Gateway } from './gateway.js';
 
 /** How long a page waits for an append. It is below the timeout of a forwarded call. */
@@ -36,6 +44,37 @@ export async function hasFeed(gateway: Gateway, { prefix }: AtFeed): Promise<{ e
   return { exists: feedOf(gateway.store, prefix) !== undefined };
 }
 
+/** Every feed with its consumers, for operators. */
+export async function feeds(gateway: Gateway, _request: object): Promise<{ feeds: FeedSummary[] }> {
+  await gateway.barrier();
+  return { feeds: feedsIn(gateway.store).map((feed) => summaryOf(gateway, feed)) };
+}
+
+/** The state is absent if the cursor or its feed does not exist. The lineage changes with each restore. */
+export async function feedCursor(
+  gateway: Gateway,
+  { prefix, name }: AtFeed & { readonly name: string },
+): Promise<{ lineage: number; state?: FeedCursorState | undefined }> {
+  await gateway.barrier();
+  const feed = feedOf(gateway.store, prefix);
+  const lineage = restoredId(activeLineagesIn(gateway.store));
+  return { lineage, state: feed && cursorStateOf(gateway, feed, name) };
+}
+
+/** Where a consumer that had reached a position continues after a restore has lost its cursor. */
+export async function restoredPosition(
+  gateway: Gateway,
+  { prefix, position }: AtFeed & { readonly position: string },
+): Promise<{ position: string }> {
+  const { place } = readPosition(position);
+  return onFeed(gateway, prefix, (view) => {
+    if ('path' in place) return { position: view.positions.format(feedStart) };
+    const restored = { command: restoredId(view.lineages), number: 0 };
+    const [last = feedStart] = entriesUpTo(view, isAfter(place, restored) ? restored : place);
+    return { position: view.positions.format(last) };
+  });
+}
+
 export interface FeedRangeRequest extends AtFeed {
   /** A position, `start` or `end`. */
   readonly from: string;
@@ -47,6 +86,10 @@ export interface FeedRangeRequest extends AtFeed {
 export interface FeedRange {
   readonly from: string;
   readonly to: string;
+  /** That of a read which begins now; see feed-gaps.ts. */
+  readonly horizon: number;
+  /** See `feedCursor`. */
+  readonly lineage: number;
 }
 
 /**
@@ -69,7 +112,8 @@ export async function locateFeed(
   };
   const start =
     sinceMs === undefined ? positionOf(from) : view.positions.format(placeSince(view, sinceMs));
-  return { range: { from: start, to: positionOf(to) } };
+  const [horizon, lineage] = [lastTrimOf(view.store, view.feed), restoredId(view.lineages)];
+  return { range: { from: start, to: positionOf(to), horizon, lineage } };
 }
 
 /** Waits a while for the backfill of a new feed. */
@@ -226,29 +270,5 @@ function stepThrough<Item extends Visit>(
     // The first visit may be of the place at which the step began, and the last may be incomplete.
     if (error instanceof ColdData && visited > 2 * slowVisitWeight) return false;
     throw error;
-  }
-}
-
-const mayBeBehind = [
-  'HISTORY_CHANGED',
-  'WRONG_CLUSTER',
-  'STREAM_NOT_FOUND',
-  'UNAVAILABLE',
-] as const;
-
-/** This replica may be behind the one that the read started on. */
-async function onFeed<Result>(
-  gateway: Gateway,
-  prefix: string,
-  attempt: (view: FeedView) => Result,
-): Promise<Result> {
-  const read = (): Promise<Result> =>
-    gateway.parts.cold.read((data) => attempt(new FeedView(gateway, prefix, data)));
-  try {
-    return await read();
-  } catch (error) {
-    if (!mayBeBehind.some((code) => hasCode(error, code))) throw error;
-    await gateway.barrier();
-    return read();
   }
 }

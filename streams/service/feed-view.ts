@@ -14,9 +14,33 @@ import type { Feed } from '../state/feeds.js';
 import { feedOf } from '../state/feeds.js';
 import type { Lineages } from '../state/lineages.js';
 import { activeLineagesIn, idAt, restoredId } from '../state/lineages.js';
-import { Rejected } from '../state/rejected.js';
+import { hasCode, Rejected } from '../state/rejected.js';
 import { logTagIn, logTagOf } from '../state/stamps.js';
 import type { Gateway, GatewayParts } from './gateway.js';
+
+const mayBeBehind = [
+  'HISTORY_CHANGED',
+  'WRONG_CLUSTER',
+  'STREAM_NOT_FOUND',
+  'UNAVAILABLE',
+] as const;
+
+/** This replica may be behind the one that the read started on. */
+export async function onFeed<Result>(
+  gateway: Gateway,
+  prefix: string,
+  attempt: (view: FeedView) => Result,
+): Promise<Result> {
+  const read = (): Promise<Result> =>
+    gateway.parts.cold.read((data) => attempt(new FeedView(gateway, prefix, data)));
+  try {
+    return await read();
+  } catch (error) {
+    if (!mayBeBehind.some((code) => hasCode(error, code))) throw error;
+    await gateway.barrier();
+    return read();
+  }
+}
 
 /** A feed as this replica has it now. It is valid until the store changes. */
 export class FeedView implements Walk {

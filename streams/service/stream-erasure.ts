@@ -22,6 +22,15 @@ import type { WorkItem } from '../state/work-items.js';
 import { itemPrefix } from '../state/work-items.js';
 import { DroppedData } from './dropped-data.js';
 import type { Gateway } from './gateway.js';
+import type { NamedCursor } from '../../client/consume/cursor-commands.js';
+import { cursorCommand, cursorTitle } from '../../client/consume/cursor-commands.js';
+import type { FeedCursor } from '../state/feed-cursors.js';
+import { cursorsOf } from '../state/feed-cursors.js';
+import { entriesAfter, Members } from '../state/feed-index.js';
+import type { Place } from '../state/feed-positions.js';
+import { isAfter, readPosition } from '../state/feed-positions.js';
+import type { Feed } from '../state/feeds.js';
+import { delayingCursors } from '../state/held-trims.js';
 
 /** The keys that one turn of the event loop examines, and so the most that one command purges. */
 const keysPerTurn = 64;
@@ -104,9 +113,12 @@ class StreamPurge {
     for await (const paths of this.#paths()) {
       for (const path of paths) {
         note(holds, forkHold(store, path));
+        for (const hold of trimHolds(store, path)) note(holds, hold);
         note(liveCopies, forkCopy(store, path));
       }
     }
+    for (const feed of feedsIn(store))
+      for (const cursor of cursorsOf(store, feed)) note(holds, cursorHold(store, feed, cursor));
     for (const group of groupsIn(store)) {
       note(holds, scanHold(store, group));
       for await (const keys of this.#keysUnder(itemPrefix(group))) {
@@ -203,4 +215,37 @@ function scanHold(store: KeyValues, { name, scanFrom }: Group): string | undefin
 
 function workerRemedy(group: string): string {
   return `let a worker of the group run; if none will ever run again, run ${quotedCommand('groups delete', [group])}`;
+}
+
+function trimHolds(store: KeyValues, path: string): string[] {
+  const stream = streamAt(store, path);
+  return (stream?.isGone === false ? delayingCursors(store, stream) : []).map(
+    ({ feed, cursor }) => {
+      const named = { name: cursor.name, feed: feed.prefix };
+      return `${cursorTitle(named)} has not passed a trim of stream ${path}; ${consumerRemedy(named)}`;
+    },
+  );
+}
+
+/** An error can quote its append, and a position from before the index has the path of its stream. */
+function cursorHold(store: KeyValues, feed: Feed, cursor: FeedCursor): string | undefined {
+  const { name, position, failure } = cursor;
+  const isRemoved = (place: Place): boolean => {
+    if ('path' in place) return place.path !== '' && streamAt(store, place.path)?.isGone !== false;
+    const entry = entriesAfter(store, feed, { ...place, number: place.number - 1 }).next().value;
+    return entry === undefined || isAfter(entry, place) || !new Members(store, feed).has(entry);
+  };
+  const { place } = readPosition(position);
+  const hasFailed = failure !== undefined && failure.isGeneral !== true;
+  const isHeld =
+    ('path' in place && isRemoved(place)) ||
+    (hasFailed && isRemoved(readPosition(failure.offset).place));
+  const named = { name, feed: feed.prefix };
+  return isHeld
+    ? `${cursorTitle(named)} has stopped at a removed append; ${consumerRemedy(named)}`
+    : undefined;
+}
+
+function consumerRemedy(cursor: NamedCursor): string {
+  return `let its consumer run; if it will never run again, run ${cursorCommand('remove', cursor)}`;
 }

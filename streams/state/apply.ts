@@ -7,6 +7,8 @@ import { applyConsumer } from './consumers.js';
 import { applyBackfill } from './feed-backfill.js';
 import { applyFeed } from './feed-commands.js';
 import { compactFeeds } from './feed-compaction.js';
+import type { FeedCursorCommand } from './feed-cursors.js';
+import { applyFeedCursor } from './feed-cursors.js';
 import { FeedWriter } from './feed-index.js';
 import { feedsIn } from './feeds.js';
 import type { GroupCommand } from './group-commands.js';
@@ -165,7 +167,8 @@ function applyDecoded(
       return unobserved(() => applyErasure({ store, offset, version }, command));
     case 'feed':
     case 'backfill':
-      return withSweep((step) => applyToFeed(step, command));
+    case 'cursor':
+      return withSweep((step) => applyToFeed(step, command, term));
     case 'revoke': {
       const results = sessions?.revoke(command.revoked);
       return results === undefined
@@ -281,12 +284,17 @@ function applyBatch(step: Step, batch: BatchCommand, sessions: Sessions | undefi
   return { reply: done, replies, changed: step.changed, addedBytes };
 }
 
-function applyToFeed(step: Step, command: FeedCommand | BackfillCommand): Applied {
-  const reply = replyOf(() =>
-    command.op === 'feed'
-      ? applyFeed(step, command, routesIn(step.store))
-      : applyBackfill(step, command),
-  );
+function applyToFeed(
+  step: Step,
+  command: FeedCommand | BackfillCommand | FeedCursorCommand,
+  term = 0,
+): Applied {
+  if (command.op !== 'feed' && step.stamps === undefined) return notUpgraded;
+  const reply = replyOf(() => {
+    if (command.op === 'feed') applyFeed(step, command, routesIn(step.store));
+    else if (command.op === 'backfill') applyBackfill(step, command);
+    else applyFeedCursor({ ...step, term }, command);
+  });
   return { reply, changed: step.changed, addedBytes: 0 };
 }
 

@@ -16,6 +16,8 @@
  * | n     | the path                                                            |
  * | m     | the data, if it has it                                              |
  *
+ * A stamped append has the place in its stamp instead of the command's id, and the number 1.
+ *
  * A marker stands for trimmed appends up to its place (feed-gaps.ts). It has the number of a trim instead of the id in the offset.
  * If the appends belong to several streams, it has the stream id 0 and no path.
  */

@@ -8,12 +8,13 @@
 import type { KeyValues } from '../../machine/store/key-values.js';
 import { rawOf } from '../../machine/store/key-values.js';
 import type { NewEntry, StoredEntry } from './feed-entries.js';
-import { encodeEntries, headBytesWith, pathOf } from './feed-entries.js';
+import { encodeEntries, entriesIn, headBytesWith, pathOf } from './feed-entries.js';
 import type { IndexPlace } from './feed-positions.js';
-import { indexDigits } from './feed-positions.js';
+import { indexDigits, isAfter } from './feed-positions.js';
 import type { Feed } from './feeds.js';
 import { feedChange, feedsCovering, hasShortened, intactKey, memberKey } from './feeds.js';
 import { isTiered } from './packing.js';
+import type { Stamp } from './stamps.js';
 import type { StreamRecord } from './stream-record.js';
 import { dataPrefix, isJson, offsetIdAt, streamAt } from './stream-record.js';
 
@@ -45,6 +46,22 @@ export function pageFrom(store: KeyValues, feed: Feed, key: string): string | un
 /** The caller must not modify the page. */
 export function pageAt(store: KeyValues, key: string): Buffer {
   return rawOf(store).borrow(key) ?? Buffer.alloc(0);
+}
+
+export function* entriesAfter(
+  store: KeyValues,
+  feed: Feed,
+  after: IndexPlace,
+): Generator<StoredEntry, undefined> {
+  const next = `${pageKey(feed, after)}\0`;
+  let key = pageBefore(store, feed, next) ?? pageFrom(store, feed, next);
+  for (; key !== undefined; key = pageFrom(store, feed, `${key}\0`))
+    for (const entry of entriesIn(pageAt(store, key))) if (isAfter(entry, after)) yield entry;
+}
+
+export function lastEntryOf(store: KeyValues, feed: Feed): StoredEntry | undefined {
+  const key = pageBefore(store, feed, pagesEnd(feed));
+  return key === undefined ? undefined : entriesIn(pageAt(store, key)).at(-1);
 }
 
 /** Adds entries to the page before `key`. Returns false if they do not fit there. */
@@ -150,7 +167,7 @@ export class FeedWriter {
   }
 
   /** `stream` ends with the append, and has not been trimmed by its command yet. */
-  add(path: string, stream: StreamRecord, bytes: Buffer): void {
+  add(path: string, stream: StreamRecord, bytes: Buffer, stamp: Stamp | undefined): void {
     const store = this.#store;
     const { id, tail } = stream;
     const position = tail - bytes.length;
@@ -162,15 +179,15 @@ export class FeedWriter {
       if (entries.length === 0) this.#entries.set(feed, entries);
       this.#copiedBytesMax ??= copiedBytesMax(store);
       entries.push({
-        command: this.#command,
+        command: stamp?.place ?? this.#command,
         timeMs: this.#timeMs,
         stream: id,
         offsetId: offsetIdAt(stream, tail),
         end: tail,
         length: bytes.length,
-        number: entries.length + 1,
+        number: stamp === undefined ? entries.length + 1 : 1,
         isJson: isJson(stream.contentType),
-        check: stream.tailCheck,
+        check: stamp?.check,
         path,
         data: bytes.length <= this.#copiedBytesMax ? bytes : undefined,
       });

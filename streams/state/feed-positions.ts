@@ -66,6 +66,17 @@ export function readPosition(position: string): { place: Place; horizon: number 
   return { place, horizon: Number(horizon) };
 }
 
+/** The position of the same place, with another horizon. A horizon of 0 is none. */
+export function withHorizon(position: string, horizon: number): string {
+  return position.replace(/t\d+$/, '') + suffixOf(readPosition(position).place, horizon);
+}
+
+/** No trim up to the horizon can have removed a later append. */
+function suffixOf(place: Place, horizon: number): string {
+  const isNeeded = horizon > 0 && ('path' in place || place.timeMs * trimsPerMs <= horizon);
+  return isNeeded ? `t${padded(horizon)}` : '';
+}
+
 /** They sort like the places. */
 export function indexDigits({ command, number }: IndexPlace): string {
   return padded(command) + String(number).padStart(6, '0');
@@ -98,9 +109,9 @@ export class FeedPositions {
   }
 
   format(place: Place, horizon = 0): string {
-    // No trim up to the horizon can have removed a later append.
-    const hasHorizon = horizon > 0 && ('path' in place || place.timeMs * trimsPerMs <= horizon);
-    return hasHorizon ? `${this.#formatPlace(place)}t${padded(horizon)}` : this.#formatPlace(place);
+    return horizon === 0
+      ? this.#formatPlace(place)
+      : this.#formatPlace(place) + suffixOf(place, horizon);
   }
 
   /** False for a position of another feed, or of a command that this history lacks. */

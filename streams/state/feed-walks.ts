@@ -8,7 +8,7 @@ import { chunksBackward, chunksBetween } from './chunks.js';
 import type { NewEntry, StoredEntry } from './feed-entries.js';
 import { entriesIn, hasData, pathOf } from './feed-entries.js';
 import { mayBeCompacted } from './feed-gaps.js';
-import { Members, pageAt, pageBefore, pageFrom, pageKey, pagesEnd } from './feed-index.js';
+import { entriesAfter, lastEntryOf, Members, pageAt, pageBefore, pageKey } from './feed-index.js';
 import type { EarlierPlace, IndexPlace, Place, TimedPlace } from './feed-positions.js';
 import { feedStart, indexStart, isAfter } from './feed-positions.js';
 import type { Feed } from './feeds.js';
@@ -50,7 +50,7 @@ export function* walkForward(walk: Walk, after: Place): Generator<ForwardVisit, 
     yield { place: indexStart(feed), isQuick: true };
   }
   const members = new Members(store, feed);
-  for (const entry of entriesAfter(walk, 'path' in after ? indexStart(feed) : after)) {
+  for (const entry of entriesAfter(store, feed, 'path' in after ? indexStart(feed) : after)) {
     const start = members.startOf(entry);
     const length = Math.min(entry.length, entry.end - start);
     if (length === entry.length && hasData(entry)) {
@@ -125,8 +125,7 @@ export function* walkBackward(
 
 /** The place after the last entry. */
 export function feedEnd({ store, feed }: Walk): TimedPlace {
-  const key = pageBefore(store, feed, pagesEnd(feed));
-  return (key === undefined ? undefined : entriesIn(pageAt(store, key)).at(-1)) ?? indexStart(feed);
+  return lastEntryOf(store, feed) ?? indexStart(feed);
 }
 
 /** The place before the first append at or after a time. Those that the index lacks count as made at its start. */
@@ -134,7 +133,7 @@ export function placeSince(walk: Walk, timeMs: number): Place {
   const start = indexStart(walk.feed);
   if (timeMs <= start.timeMs) return feedStart;
   const firstFrom = (command: number): StoredEntry | undefined =>
-    entriesAfter(walk, { command, number: 0 }).next().value ?? undefined;
+    entriesAfter(walk.store, walk.feed, { command, number: 0 }).next().value;
   const end = feedEnd(walk);
   // The log's time never decreases, so the ids can be bisected.
   let [low, high] = [start.command, end.command + 1];
@@ -162,18 +161,14 @@ function placeBefore({ command, number, timeMs }: StoredEntry): TimedPlace {
 }
 
 /** From the newest to the oldest. */
-function* entriesUpTo({ store, feed }: Walk, upTo: IndexPlace): Generator<StoredEntry, void> {
+export function* entriesUpTo(
+  { store, feed }: Walk,
+  upTo: IndexPlace,
+): Generator<StoredEntry, void> {
   let key = pageBefore(store, feed, `${pageKey(feed, upTo)}\0`);
   for (; key !== undefined; key = pageBefore(store, feed, key))
     for (const entry of entriesIn(pageAt(store, key)).reverse())
       if (!isAfter(entry, upTo)) yield entry;
-}
-
-function* entriesAfter({ store, feed }: Walk, after: IndexPlace): Generator<StoredEntry, void> {
-  const next = `${pageKey(feed, after)}\0`;
-  let key = pageBefore(store, feed, next) ?? pageFrom(store, feed, next);
-  for (; key !== undefined; key = pageFrom(store, feed, `${key}\0`))
-    for (const entry of entriesIn(pageAt(store, key))) if (isAfter(entry, after)) yield entry;
 }
 
 /** The streams that the feed may cover, in the order of their paths, from that of `place` on. */

@@ -7,6 +7,7 @@
  * | `data/FEED/p/PLACE` | a page of the index (feed-index.ts)                                     |
  * | `data/FEED/s/ID`    | for a stream in the index, the position of its first indexed append     |
  * | `data/FEED/t/ID`    | the same, in place of that key, once the stream is trimmed or removed   |
+ * | `data/FEED/c`       | the cursors of its consumers (feed-cursors.ts)                          |
  * | `data/FEED/k`       | the number of the last trim (feed-gaps.ts)                              |
  * | `data/FEED/h`       | the last place whose entry compaction has removed (feed-gaps.ts)        |
  * | `data/FEED/g`       | the state of the index's compaction (feed-compaction.ts)                |

@@ -5,14 +5,10 @@ import type { WorkItem } from './work-items.js';
 import { itemAt, replaceItem } from './work-items.js';
 import type { Group } from './groups.js';
 import { groupsCovering, hasScanned } from './groups.js';
-import type { Removal } from './removal.js';
-import { removeShortBeginning, trimmedTo } from './removal.js';
+import type { TrimStep } from './held-trims.js';
+import { holdTrim, trimNow } from './held-trims.js';
 import type { StreamRecord } from './stream-record.js';
-import { activeStreamAt, padded, tailOf, writeActiveStream } from './stream-record.js';
-
-interface Step extends Removal {
-  readonly changed: string[];
-}
+import { activeStreamAt, padded, tailOf } from './stream-record.js';
 
 export function streamOf(store: KeyValues, { path, id }: WorkItem): StreamRecord {
   const stream = activeStreamAt(store, path);
@@ -21,7 +17,7 @@ export function streamOf(store: KeyValues, { path, id }: WorkItem): StreamRecord
 }
 
 /** Replaces the work item of a stream, or removes it if it has reached the tail and is not leased. */
-export function acknowledge(step: Step, group: Group, before: WorkItem, after: WorkItem): void {
+export function acknowledge(step: TrimStep, group: Group, before: WorkItem, after: WorkItem): void {
   const { store } = step;
   const stream = streamOf(store, before);
   const { position, fence, mark } = after;
@@ -34,16 +30,13 @@ export function acknowledge(step: Step, group: Group, before: WorkItem, after: W
   if (position > before.position) trimAcknowledged(step, before.path, stream);
 }
 
-export function trimAcknowledged(step: Step, path: string, stream: StreamRecord): void {
-  const { store, changed } = step;
+export function trimAcknowledged(step: TrimStep, path: string, stream: StreamRecord): void {
+  const { store } = step;
   const groups = groupsCovering(store, path);
   if (!groups.some(({ trim }) => trim) || !groups.every((group) => hasScanned(group, path))) return;
   const start = groups
     .map((group) => itemAt(store, group, padded(stream.id)) ?? tailOf(stream))
     .reduce((lowest, point) => (point.position < lowest.position ? point : lowest));
-  if (start.position <= stream.start) return;
-  const trimmed = trimmedTo(step, path, stream, start);
-  writeActiveStream(store, path, trimmed);
-  removeShortBeginning(step, trimmed);
-  changed.push(path);
+  if (start.position > stream.start && !holdTrim(step, path, stream, start))
+    trimNow(step, path, stream, start);
 }

@@ -10,6 +10,7 @@ import { appendBytes } from './chunks.js';
 import { pointFor } from './command-positions.js';
 import { ColdData } from './extents.js';
 import type { FeedWriter } from './feed-index.js';
+import { holdTrim } from './held-trims.js';
 import { noteAppend } from './work-items.js';
 import { messagesIn } from './json-messages.js';
 import { extendedEndMs, outagesMs } from './outages.js';
@@ -221,7 +222,7 @@ function create(step: Step, command: CreateCommand, sequence?: string): Reply {
     ...initialChecks(source?.stream, cut),
   };
   const record = extended(empty, bytes, stamp);
-  if (bytes.length > 0) step.feeds?.add(path, record, bytes);
+  if (bytes.length > 0) step.feeds?.add(path, record, bytes, stamp);
   if (!isLimitsVersion) scheduleExpiry(store, path, record);
   const stream = isLimitsVersion
     ? enforceLimits(step, path, scheduled(store, path, record), timeMs)
@@ -378,7 +379,7 @@ function append(step: Step, command: AppendCommand, stream: StreamRecord): Reply
     // The lost history may have had other data at the following positions.
     if (offsetIdAt(stream, Infinity) < step.restoredId)
       next.restores = [...(stream.restores ?? []), [stream.tail, step.id]];
-    step.feeds?.add(path, next, bytes);
+    step.feeds?.add(path, next, bytes, stamp);
   }
   if (producer !== undefined) next.producers = recordRequest(store, stream, producer, timeMs);
   next.usedMs = timeMs;
@@ -392,7 +393,8 @@ function append(step: Step, command: AppendCommand, stream: StreamRecord): Reply
     delete next.leaseEndMs;
     delete next.outagesMs;
   }
-  const trimmed = start.position > stream.start ? trimmedTo(step, path, next, start) : next;
+  const isTrimmed = start.position > stream.start && !holdTrim(step, path, next, start);
+  const trimmed = isTrimmed ? trimmedTo(step, path, next, start) : next;
   if (trimmed !== next) removeBeginning(step, trimmed);
   const limited = enforceLimits(step, path, trimmed, timeMs);
   writeActiveStream(store, path, limited);

@@ -1,6 +1,7 @@
 /** The commands that gateways write to the log: a line of JSON in the terms of the protocol, followed by the payload. */
 import { streamAppends } from '../../proto/buffer-owners.js';
 import { LogLogError } from '../../proto/errors.js';
+import type { FeedCursorCommand } from './feed-cursors.js';
 import type { GroupCommand } from './group-commands.js';
 import type { WorkCommand } from './leases.js';
 import type { RestoredCommand } from './lineages.js';
@@ -243,6 +244,7 @@ export type AnyCommand = Ticketed &
     | RestoredCommand
     | FeedCommand
     | BackfillCommand
+    | FeedCursorCommand
     | PurgeCommand
     | BlankCommand
   );

@@ -87,9 +87,18 @@ export function checkAt(
   // A reader that is up to date must not depend on tiered data.
   if (position === stream.packedTail) return stream.packedCheck;
   if (position === stream.source?.cut) return stream.source.check;
+  return stampAt(store, stream, position)?.check;
+}
+
+/** The stamp of the append that has the byte before a position, which must be after the start of the stream. */
+export function stampAt(
+  store: StreamData,
+  stream: StreamRecord,
+  position: number,
+): Stamp | undefined {
   for (const { ends, stamps } of piecesFrom(store, stream, position - 1)) {
     const index = ends.findIndex((end) => end >= position);
-    return stampIn(stamps, index < 0 ? ends.length : index)?.check;
+    return stampIn(stamps, index < 0 ? ends.length : index);
   }
   return undefined;
 }

@@ -9,6 +9,7 @@
  * | `data/ID/#CONSUMER`        | the position of a named consumer (consumers.ts)           |
  * | `data/ID/!`                | the reducer's state at the last trim (checkpoints.ts)     |
  * | `data/ID/>FORK`            | the range that a fork reads (shared-ranges.ts)            |
+ * | `data/ID/~`, `held/`       | trims that wait for consumers of feeds (held-trims.ts)    |
  * | `due/MILLISECONDS/ID`      | path of a stream that may expire or age at this time      |
  * | `old/ID`                   | position before which the data can go; null: all          |
  * | `pack/OFFSET`              | number of extents that refer to the pack at this offset   |

@@ -10,6 +10,8 @@ import { chunkEnd, chunkKey, chunkPrefix, chunkStartBefore, isChunkKey } from '.
 import { removeData } from './extents.js';
 import { nextCompactionMs, noteSwept } from './feed-compaction.js';
 import { entryHeadBytes } from './feed-entries.js';
+import type { TrimStep } from './held-trims.js';
+import { releasedKey, releaseTrims } from './held-trims.js';
 import type { WorkItem } from './work-items.js';
 import { itemPrefix } from './work-items.js';
 import { trimAcknowledged } from './progress.js';
@@ -42,11 +44,6 @@ const checkedMax = 16;
 /** From version 4 on, the most streams that `sweepCommand` checks. */
 const checkedBySweepMax = 128;
 
-interface SweepStep extends Removal {
-  /** Receives the paths of streams that have expired or were trimmed. */
-  readonly changed: string[];
-}
-
 /** What a command may still remove. */
 interface Budget {
   keys: number;
@@ -62,7 +59,7 @@ export function nextSweepMs(store: KeyValues): number {
 
 /** Like `nextSweepMs`, without the indexes of feeds. */
 export function nextRemovalMs(store: KeyValues): number {
-  if (rawOf(store).firstKey(oldPrefix) !== undefined) return 0;
+  if ((rawOf(store).firstKey(oldPrefix) ?? releasedKey(store)) !== undefined) return 0;
   const key = rawOf(store).firstKey(duePrefix);
   return key === undefined ? Infinity : Number(key.split('/')[1]);
 }
@@ -74,7 +71,7 @@ export function firstDueKey(store: KeyValues, timeMs: number): string | undefine
 }
 
 /** Precedes the work of a command. */
-export function sweepBefore(step: SweepStep, isSweepCommand: boolean): void {
+export function sweepBefore(step: TrimStep, isSweepCommand: boolean): void {
   if (!step.isLimitsVersion) {
     removeOldOfOne(step.store);
     expireDue(step);
@@ -87,9 +84,10 @@ export function sweepBefore(step: SweepStep, isSweepCommand: boolean): void {
 }
 
 /** Follows the work of a command, so that a small deletion or trim is complete at once. Returns whether it had work. */
-export function sweepAfter(step: SweepStep, addedBytes: number): boolean {
+export function sweepAfter(step: TrimStep, addedBytes: number): boolean {
   if (!step.isLimitsVersion) return false;
   const { store } = step;
+  if (step.stamps !== undefined) releaseTrims(step);
   const budget = { keys: removedMax, bytes: removedBytesMax + 2 * addedBytes, indexedBytes: 0 };
   while (!isSpent(budget)) {
     const key = rawOf(store).firstKey(oldPrefix);
@@ -122,7 +120,7 @@ function removeKey({ store, stamps }: Removal, key: string, budget: Budget): voi
 }
 
 /** Removes the keys of a stream or a group, within the budget. False if keys remain. */
-function removeEverything(step: SweepStep, id: number, budget: Budget): boolean {
+function removeEverything(step: TrimStep, id: number, budget: Budget): boolean {
   const { store } = step;
   const [prefix, items] = [dataPrefix(id), itemPrefix({ id })];
   for (;;) {
@@ -154,7 +152,7 @@ function removeTrimmed(step: Removal, id: number, end: number, budget: Budget): 
 }
 
 /** Deletes and returns the first keys under `due/` whose time has come, with their paths. */
-function takeDue({ store, timeMs }: SweepStep, limit: number): [string, string][] {
+function takeDue({ store, timeMs }: TrimStep, limit: number): [string, string][] {
   if (firstDueKey(store, timeMs) === undefined) return [];
   const to = duePrefix + padded(timeMs + 1);
   const due = [...store.entries<string>({ prefix: duePrefix, to, limit })];
@@ -163,7 +161,7 @@ function takeDue({ store, timeMs }: SweepStep, limit: number): [string, string][
 }
 
 /** The stream may have been used since its key was written. Moving the key with every use would cost more. */
-function checkTimes(step: SweepStep, path: string, id: number): void {
+function checkTimes(step: TrimStep, path: string, id: number): void {
   const { store, timeMs } = step;
   const found = streamAt(store, path);
   if (found?.id !== id || found.isGone) return;
@@ -175,7 +173,7 @@ function checkTimes(step: SweepStep, path: string, id: number): void {
 }
 
 /** Expires the streams that are due, as versions before 4 do. */
-function expireDue(step: SweepStep): void {
+function expireDue(step: TrimStep): void {
   const { store, timeMs } = step;
   const due = takeDue(step, checkedMax);
   for (const [, path] of due) if (expireStream(step, path, timeMs)) step.changed.push(path);

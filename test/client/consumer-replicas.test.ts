@@ -149,7 +149,8 @@ t.test('a consumer leaves a handler that hangs when its entry is skipped', async
   await t.rejects(set(1), { code: 'CONDITION_FAILED' });
   await set(0);
   await site.pass(2000);
-  t.same([replica.seen, stuck?.signal.aborted, replica.errors], [['hangs', 'b'], true, []]);
+  t.same([replica.seen, stuck?.signal.aborted], [['hangs', 'b'], true]);
+  t.match(replica.errors, { length: 1, 0: { message: /has been running for more than/ } });
 });
 
 for (const count of [1, 2])

@@ -4,17 +4,18 @@ import type { Mutation } from './mutation.js';
 
 const consumer = 'a consumer misses nothing';
 const holder = 'only the holder moves a cursor';
+const checkpoint = 'a checkpoint applies each entry once';
 const start = 'a read begins where it is told';
 const age = 'old entries go by themselves';
 
 export const consumerMutations: readonly Mutation[] = [
   breaks(consumer, 'delivered-is-done', 'saves the entry that is being processed', [
-    'await handler(delivery);',
-    'tenure.done = entry.end; await handler(delivery);',
+    'const { aborts } = tenure;',
+    'const { aborts } = tenure; tenure.done = item.end;',
     '#deliverPage',
   ]),
   breaks(consumer, 'failed-is-done', 'continues after a failed entry', [
-    'await this.#retry(entry, delivery, error);',
+    'throw this.#failed(error, item);',
     ';',
     '#deliverPage',
   ]),
@@ -27,6 +28,26 @@ export const consumerMutations: readonly Mutation[] = [
     'this.#expiredAt === saved',
     'false',
     'noteExpiry',
+  ]),
+  breaks(consumer, 'crash-repeats-all', 'saves no sooner after a crash', [
+    'crashes !== undefined',
+    'false',
+    'Tenure',
+  ]),
+  breaks(consumer, 'trim-passes-feed', 'trims under the consumer of a feed', [
+    'if (known === undefined) return enqueue(',
+    'if (known === undefined) return false && enqueue(',
+    'holdTrim',
+  ]),
+  breaks(checkpoint, 'checkpoint-ignored', 'continues at the cursor instead of the position', [
+    'this.#tenure.restartAt(await saved.load(this.#signal));',
+    'await saved.load(this.#signal);',
+    '#load',
+  ]),
+  breaks(checkpoint, 'move-not-obeyed', "confirms an operator's move without saving it", [
+    'last?.isMoved === true',
+    'false',
+    '#serve',
   ]),
   breaks(consumer, 'point-unchecked', 'saves a position into a reverted log', [
     'request.name, request.move?.point',
@@ -46,8 +67,8 @@ export const consumerMutations: readonly Mutation[] = [
   ),
   breaks(consumer, 'id-is-offset', 'reuses an ID after a restore', [
     'chain.slice(0, idChainDigits)',
-    'batchOffset',
-    'Deliveries',
+    '(offset + batch.at)',
+    'EntryPage',
   ]),
   breaks(consumer, 'future-wait-unmeasured', 'reports no wait for an entry with a future time', [
     'this.#arrivals.note(dataEnd, clock.monotonicMs());',
@@ -71,7 +92,7 @@ export const consumerMutations: readonly Mutation[] = [
     '#holdOf',
   ]),
   breaks(holder, 'set-keeps-hold', 'lets a holder overwrite what an operator has set', [
-    'const saving = orderer.saveCursor(name, offset);',
+    'const saving = orderer.saveCursor(name, offset, kept);',
     'const saving = orderer.saveCursor(name, offset, hold);',
     'CursorRequests',
   ]),

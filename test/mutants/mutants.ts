@@ -167,6 +167,8 @@ export const areas: readonly Area[] = [
     tests: [
       'client/consumer.test.js',
       'client/consumer-replicas.test.js',
+      'streams/consumers.test.js',
+      'streams/feed-consumers.test.js',
       'server/replica/age-limit.test.js',
       'client/read-options.test.js',
       'client/complete-reads.test.js',

@@ -160,6 +160,7 @@ export const rules = {
   'an update is atomic': 'keeps the expiry, and keeps its place among the calls on its key',
   'a consumer misses nothing':
     'after a failure, a restore or a trim, and an idle one writes nothing',
+  'a checkpoint applies each entry once': 'and the database decides where a consumer continues',
   'only the holder moves a cursor': 'and only forward, unless an operator intervenes',
   'a read begins where it is told': 'by time or by count, and transfers little else',
   'an erasure keeps live data': 'and gives up entries or restore points only on an order',

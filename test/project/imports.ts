@@ -7,6 +7,7 @@ import { filesBelow, readText, repositoryRoot } from './repository.js';
 export const entryFiles = [
   'testing/index.ts',
   'index.ts',
+  'client/postgres.ts',
   'streams/resumable.ts',
   'streams/socket-io/index.ts',
   'records/jobs/bullmq/index.ts',

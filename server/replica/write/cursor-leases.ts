@@ -7,6 +7,7 @@
  *   hold a full lease, which lets the holder continue, and leaves a released cursor free.
  *
  * A lease outlasts a hold that an operator has ended, because its holder is still running an entry until it learns that.
+ * With a checkpoint, that holder also has to carry the move over to its database.
  */
 import type { Clock } from '../../../common/clock.js';
 import { deferred, withinLimits } from '../../../common/call-scope.js';
@@ -16,9 +17,16 @@ import type {
   HoldCursorReply,
   HoldCursorRequest,
 } from '../../../proto/cursor-lease.js';
-import { leaseMsMax, leaseMsMin, reportLengthMax } from '../../../proto/cursor-lease.js';
+import {
+  crashReason,
+  leaseMsMax,
+  leaseMsMin,
+  reportLengthMax,
+  withoutHolder,
+} from '../../../proto/cursor-lease.js';
 import { LogLogError } from '../../../proto/errors.js';
 import { isConsumerCursor } from '../../../proto/protective-cursors.js';
+import type { ConsumerState } from '../../../proto/service.js';
 import type { Hold } from '../../log/cursors.js';
 import type { RaftDriver } from '../raft-driver.js';
 import { waitMsMax } from '../read/readers.js';
@@ -40,6 +48,9 @@ interface Lease {
   readonly expiresAtMs: number;
   readonly process?: string | undefined;
 }
+
+/** The hold of a cursor with a checkpoint after its release. */
+const vacant: Hold = { epoch: 0, session: 0, leaseMs: 0, hasCheckpoint: true };
 
 type Decision = Omit<HoldCursorReply, 'lineage'>;
 
@@ -88,11 +99,25 @@ export class CursorLeases {
     const rival = this.#holderOf(name, session);
     if (rival === undefined) {
       this.#renew(request);
-      const acquired = { epoch: store.endOffset, session, leaseMs: request.leaseMs };
+      const { leaseMs, hasCheckpoint = false } = request;
+      const last = store.tip.holds.get(name);
+      const hasCrashed = last !== undefined && last.epoch > 0 && offset < store.tip.dataEnd;
+      const crashes = hasCrashed ? (last.crashes ?? 0) + 1 : 0;
+      const acquired = { epoch: store.endOffset, session, leaseMs, crashes, hasCheckpoint };
       return this.#reply(request, orderer.saveCursor(name, offset, acquired));
     }
     if (waitMs > 0) await this.#wait(name, Math.min(waitMs, waitMsMax, rival.leaseLeftMs), signal);
     return this.#reply(request);
+  }
+
+  /** The hold that a cursor keeps when anyone but its holder saves it. Throws if its checkpoint could not follow. */
+  holdAfterMove(name: string): Hold | undefined {
+    this.review();
+    const hold = this.#parts.store.tip.holds.get(name);
+    if (hold?.hasCheckpoint !== true) return undefined;
+    if (this.#holderOf(name) === undefined || hold.session === 0)
+      throw withoutHolder(`cursor ${name}`);
+    return { ...hold, epoch: 0, crashes: 0 };
   }
 
   /** Call it when a cursor has been saved or removed by anyone but its holder. */
@@ -104,10 +129,24 @@ export class CursorLeases {
   }
 
   /** The holder of a cursor, and the last failure that its position has not passed. */
-  describe(name: string, offset: number): { holder?: CursorHolder; failure?: ConsumerFailure } {
+  describe(name: string, offset: number): ConsumerState {
     this.review();
-    const [holder, failure] = [this.#holderOf(name), this.#failures.get(name)?.failure];
-    return { ...(holder && { holder }), ...(failure && offset <= failure.offset && { failure }) };
+    const [holder, reported] = [this.#holderOf(name), this.#failures.get(name)?.failure];
+    const {
+      epoch,
+      session,
+      crashes = 0,
+      hasCheckpoint,
+    } = this.#parts.store.tip.holds.get(name) ?? {};
+    const crash = crashes > 0 && { offset, attempts: crashes, error: crashReason(crashes) };
+    const failure =
+      reported && (reported.isGeneral || offset <= reported.offset) ? reported : crash;
+    return {
+      ...(holder && { holder }),
+      ...(failure && { failure }),
+      ...(hasCheckpoint === true && { hasCheckpoint }),
+      ...(epoch === 0 && session !== 0 && { isMoving: true }),
+    };
   }
 
   /** Serves the session that has the hold. A move from another position changes nothing, and does not release either. */
@@ -118,9 +157,11 @@ export class CursorLeases {
     this.#noteFailure(request);
     if (move === undefined ? !release : move.expect !== saved) return this.#reply(request);
     const offset = move?.offset ?? saved;
-    const hold = release ? undefined : store.tip.holds.get(name);
-    const saving = orderer.saveCursor(name, offset, hold);
-    if (!store.tip.holds.has(name)) this.#endLease(request);
+    const before = store.tip.holds.get(name);
+    const kept = before && offset !== saved ? { ...before, crashes: 0 } : before;
+    const released = before?.hasCheckpoint === true ? vacant : undefined;
+    const saving = orderer.saveCursor(name, offset, release ? released : kept);
+    if (this.#holdOf(request) === undefined) this.#endLease(request);
     return this.#reply(request, saving);
   }
 
@@ -132,18 +173,22 @@ export class CursorLeases {
     const offset = store.tip.cursors.get(name);
     const hold = this.#holdOf(request);
     const holder = this.#holderOf(name, session);
+    const last = store.tip.holds.get(name);
     await (write ?? orderer.confirm());
     return {
       ...(offset !== undefined && { offset }),
       ...(hold && { epoch: hold.epoch }),
       ...(holder && { holder }),
+      ...(hold?.crashes !== undefined && { crashes: hold.crashes }),
+      ...(last?.epoch === 0 && last.session === session && { isMoved: true }),
     };
   }
 
   /** The hold of the cursor, if it is the caller's. A repeated acquisition has no epoch yet. */
   #holdOf({ name, session, epoch }: HoldCursorRequest): Hold | undefined {
     const hold = this.#parts.store.tip.holds.get(name);
-    return hold?.session === session && (epoch ?? hold.epoch) === hold.epoch ? hold : undefined;
+    if (hold?.session !== session || hold.epoch === 0) return undefined;
+    return (epoch ?? hold.epoch) === hold.epoch ? hold : undefined;
   }
 
   #holderOf(name: string, exceptSession?: number): CursorHolder | undefined {
@@ -208,6 +253,7 @@ function problemOf(request: HoldCursorRequest): string | undefined {
   if (move === undefined) return undefined;
   if (epoch === undefined) return 'a move needs the epoch in which the cursor was acquired';
   // Otherwise a delayed copy of an earlier move would find its position again.
-  if (move.offset < move.expect) return 'a holder cannot move its cursor back';
+  if (move.offset < move.expect && request.hasCheckpoint !== true)
+    return 'a holder cannot move its cursor back';
   return undefined;
 }

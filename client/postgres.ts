@@ -1,0 +1,140 @@
+/** `@loglog/loglog/postgres`: a checkpoint in PostgreSQL. It uses the application's `pg` pool, and imports no driver. */
+import { crc32 } from 'node:zlib';
+import { shown } from '../common/option-types.js';
+import { LogLogError } from '../proto/errors.js';
+import type { Checkpoint, CheckpointKey } from './consume/consume-options.js';
+
+interface Result {
+  readonly command: string;
+  readonly rows: readonly Record<string, unknown>[];
+}
+
+/** The part of a `pg` pool's client that a checkpoint uses. */
+interface Connection {
+  query(text: string, values?: unknown[]): Promise<unknown>;
+  release(destroys?: boolean): void;
+  on(event: 'error', listener: () => void): unknown;
+  off(event: 'error', listener: () => void): unknown;
+}
+
+/** The second signature is the one with a callback in `pg`. TypeScript infers the type of the client only if both are listed. */
+interface Pool<Client> {
+  connect(): Promise<Client>;
+  connect(callback: never): unknown;
+  query(text: string, values?: unknown[]): Promise<unknown>;
+  on(event: 'error', listener: () => void): unknown;
+}
+
+const table = 'loglog_checkpoints';
+const ofKey = 'WHERE source = $1 AND name = $2';
+const undefinedTable = '42P01';
+
+/** The lock keeps replicas that start together from colliding in the catalog. */
+const createTable = `
+  SELECT pg_advisory_xact_lock(${crc32(table)});
+  CREATE TABLE IF NOT EXISTS ${table} (
+    source text, name text, position text NOT NULL, PRIMARY KEY (source, name))`;
+
+const guardedPools = new WeakSet<object>();
+
+/** A query reports the loss of its connection too. An error event without a listener would end the process. */
+const ignore = (): void => {};
+
+/**
+ * Returns a checkpoint for `consume` that keeps positions in the table `loglog_checkpoints`, which it creates if necessary. The
+ * handler's `transaction` is a client of the pool.
+ *
+ * ```js
+ * import pg from 'pg';
+ * import { postgresCheckpoint } from '@loglog/loglog/postgres';
+ *
+ * const checkpoint = postgresCheckpoint(new pg.Pool());
+ * ```
+ */
+export function postgresCheckpoint<Client extends Connection>(
+  pool: Pool<Client>,
+): Checkpoint<Client> {
+  // A single client also has `connect`, but no count of connections.
+  if (!('totalCount' in Object(pool))) {
+    const message = `postgresCheckpoint takes a pg.Pool, got ${typeof pool === 'object' && pool !== null ? 'another object' : shown(typeof pool)}`;
+    throw new LogLogError('INVALID_ARGUMENT', message);
+  }
+  if (!guardedPools.has(pool)) pool.on('error', ignore);
+  guardedPools.add(pool);
+  return {
+    read: (key) => read(pool, key),
+    async transact(key, expected, work) {
+      const client = await pool.connect();
+      let isReusable = false;
+      client.on('error', ignore);
+      try {
+        const isCommitted = await transact(client, key, expected, () => work(client));
+        isReusable = true;
+        return isCommitted;
+      } finally {
+        if (isReusable) client.off('error', ignore);
+        // Closing the connection rolls back, and keeps a handler that is still running out of later transactions.
+        client.release(!isReusable);
+      }
+    },
+  };
+}
+
+async function read(
+  pool: Pool<Connection>,
+  { source, name }: CheckpointKey,
+): Promise<string | undefined> {
+  try {
+    return positionIn(await pool.query(`SELECT position FROM ${table} ${ofKey}`, [source, name]));
+  } catch (error) {
+    if (Reflect.get(Object(error), 'code') !== undefinedTable) throw error;
+    await pool.query(createTable);
+    return undefined;
+  }
+}
+
+async function transact(
+  client: Connection,
+  { source, name }: CheckpointKey,
+  expected: string | undefined,
+  work: () => Promise<string>,
+): Promise<boolean> {
+  await client.query(beginning(crc32(JSON.stringify([source, name])) >>> 1));
+  const found = await client.query(`SELECT position FROM ${table} ${ofKey} FOR UPDATE`, [
+    source,
+    name,
+  ]);
+  if (positionIn(found) !== expected) return client.query('ROLLBACK').then(() => false);
+  const values = [source, name, await work()];
+  // If the handler has ignored the error of a query, this one fails.
+  await client.query(
+    expected === undefined
+      ? `INSERT INTO ${table} VALUES ($1, $2, $3)`
+      : `UPDATE ${table} SET position = $3 ${ofKey}`,
+    values,
+  );
+  const { command } = (await client.query('COMMIT')) as Result;
+  if (command === 'COMMIT') return true;
+  throw new Error(
+    'PostgreSQL has rolled the transaction back, because a query that the handler did not await has failed',
+  );
+}
+
+/**
+ * Only the holder of the cursor begins a transaction. Another one of the same consumer belongs to a replica that is frozen or cut
+ * off, or to an aborted attempt, and its locks would block this one indefinitely. The advisory lock identifies it.
+ */
+function beginning(hash: number): string {
+  const oid = `'${table}'::regclass::oid`;
+  const lock = `${oid}::int, ${hash}`;
+  return `BEGIN;
+    SELECT CASE WHEN NOT pg_try_advisory_xact_lock(${lock}) THEN (
+      SELECT count(pg_terminate_backend(pid)) FROM pg_locks
+      WHERE locktype = 'advisory' AND classid = ${oid} AND objid = ${hash} AND objsubid = 2 AND pid <> pg_backend_pid()
+        AND database = (SELECT oid FROM pg_database WHERE datname = current_database())) END;
+    SELECT pg_advisory_xact_lock(${lock})`;
+}
+
+function positionIn(result: unknown): string | undefined {
+  return (result as Result).rows[0]?.['position'] as string | undefined;
+}
