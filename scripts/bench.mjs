@@ -6,6 +6,7 @@ const programs = new Map(
   Object.entries({
     compare: 'compare/main.js',
     cut: 'cut.js',
+    projection: 'projection.js',
     erase: 'erase.js',
     'event-store': 'event-store/main.js',
     links: 'links/main.js',

@@ -93,7 +93,7 @@ export class Deliveries<At extends Place, Delivery extends Attempt> {
     const reader = source.read({ from: tenure.done, to, lineage: tenure.lineage }, this.#signal);
     try {
       for (let page = await reader.next(); page !== undefined; page = await reader.next()) {
-        tenure.noteRead();
+        tenure.noteRead(page.isIdle === true);
         if (joinGroup !== undefined) await this.#deliverGroups(page, joinGroup);
         else if (saved === undefined) await this.#deliverPage(page);
         else if (!(await this.#transactPage(page, saved))) return false;

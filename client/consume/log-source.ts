@@ -96,7 +96,7 @@ export class LogSource implements Source<number, LogDelivery> {
     const { from, to = Infinity, lineage } = range;
     const window = windowFor(to - from, pageBytesDefault);
     const options = { from, lineage, window, route: routeTo(this.#placement.node), verify: false };
-    // Each retry reads again, and a closed stream keeps its listener until the node has ended it.
+    // A feed never stops listening to its signal, and each retry creates another.
     const scope = new Scope(this.environment.clock, 'reading', {}, signal);
     const feed = new BatchFeed(
       this.owner,

@@ -36,6 +36,8 @@ export interface Pending<At extends Place, Delivery extends Attempt> {
 }
 
 export interface PendingPage<At extends Place, Delivery extends Attempt> {
+  /** True if the page is empty because nothing follows. */
+  readonly isIdle?: boolean;
   next(): Pending<At, Delivery> | undefined;
 }
 

@@ -113,8 +113,9 @@ export class Tenure<At extends Place> {
       this.isCareful = (this.#carefulLeft -= 1) > 0 && end < (this.#grant.crashes?.end ?? end);
   }
 
-  /** The source has answered, which ends a failure that no entry has caused. */
-  noteRead(): void {
+  /** The source has answered, which ends a failure that no entry has caused, or whose entry has been deleted. */
+  noteRead(isIdle: boolean): void {
+    if (isIdle) this.attempts = 0;
     if (this.attempts === 0) this.failure = undefined;
   }
 

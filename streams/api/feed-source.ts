@@ -233,6 +233,7 @@ function pendingIn(page: FeedPage, after: string): PendingPage<string, FeedDeliv
   const entries = entriesIn(page.bytes).values();
   let reached = after;
   return {
+    isIdle: page.isLast && page.bytes.length === 0,
     next() {
       const { value: stored } = entries.next();
       if (stored === undefined && page.next <= reached) return undefined;

@@ -170,7 +170,7 @@ export async function checkCursorChange(
   const {
     move,
     failure,
-    process = '',
+    process: label = '',
     leaseMs = leaseMsMin,
   } = command.action === 'hold' ? command.request : {};
   const position = 'position' in command ? command.position : move?.offset;
@@ -178,7 +178,7 @@ export async function checkCursorChange(
     Buffer.byteLength(name) <= nameBytesMax &&
     leaseMs >= leaseMsMin &&
     leaseMs <= leaseMsMax &&
-    Math.max(process.length, failure?.error.length ?? 0) <= reportLengthMax &&
+    Math.max(label.length, failure?.error.length ?? 0) <= reportLengthMax &&
     [position, failure?.offset].every((each) => each === undefined || isPosition(each));
   if (!isValid)
     throw new Rejected(

@@ -8,9 +8,27 @@ import { rawOf } from '../../machine/store/key-values.js';
 import { streamBytesIn } from './chunk-format.js';
 import { chunkKey, chunkStartFrom } from './chunks.js';
 import { addExtent, removeData } from './extents.js';
-import type { PackCommand, PackItem } from './stream-command.js';
 import type { StreamRecord } from './stream-record.js';
 import { streamAt, streamKey } from './stream-record.js';
+
+/** Stream data from `from` up to `to`, as one encoded chunk of `length` bytes. */
+export interface PackItem {
+  readonly path: string;
+  readonly id: number;
+  readonly from: number;
+  readonly to: number;
+  readonly length: number;
+  /** The CRC-32 of the chunks or extents that the item replaces. */
+  readonly replaces: number;
+}
+
+/** Moves data out of the store. The payload is the chunks of the items, in order. */
+export interface PackCommand {
+  readonly op: 'pack';
+  /** A random id of the gateway that wrote it. */
+  readonly packer: number;
+  readonly items: readonly PackItem[];
+}
 
 /** Its value is true, or from machine version 4 on the result of `lastRemoval`. */
 export const tieringKey = 'tiering';

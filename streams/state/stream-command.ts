@@ -5,6 +5,7 @@ import type { FeedCursorCommand } from './feed-cursors.js';
 import type { GroupCommand } from './group-commands.js';
 import type { WorkCommand } from './leases.js';
 import type { RestoredCommand } from './lineages.js';
+import type { PackCommand } from './packing.js';
 import type { Point } from './stamps.js';
 import type { ProducerRequest, StreamError, CreateRequest } from './stream-record.js';
 
@@ -130,25 +131,6 @@ export interface BatchCommand {
     settings: number,
     slot?: number,
   ])[];
-}
-
-/** Stream data from `from` up to `to`, as one encoded chunk of `length` bytes. */
-export interface PackItem {
-  readonly path: string;
-  readonly id: number;
-  readonly from: number;
-  readonly to: number;
-  readonly length: number;
-  /** The CRC-32 of the chunks or extents that the item replaces. */
-  readonly replaces: number;
-}
-
-/** Moves data out of the store. The payload is the chunks of the items, in order. */
-export interface PackCommand {
-  readonly op: 'pack';
-  /** A random id of the gateway that wrote it. */
-  readonly packer: number;
-  readonly items: readonly PackItem[];
 }
 
 export interface ConsumerCommand {

@@ -14,7 +14,7 @@ import type { Extent } from '../state/extents.js';
 import { ColdData, extentIn } from '../state/extents.js';
 import { Rejected } from '../state/rejected.js';
 import type { Applied } from '../state/apply.js';
-import type { PackItem } from '../state/stream-command.js';
+import type { PackItem } from '../state/packing.js';
 import { decodeCommand } from '../state/stream-command.js';
 
 const cacheBytesMax = 32 * 2 ** 20;

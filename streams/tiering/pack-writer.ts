@@ -2,7 +2,7 @@
 import type { Client } from '../../client/client.js';
 import type { Writer } from '../../client/write/writer.js';
 import { CommandCodec, sessionBytes } from '../../machine/command.js';
-import type { PackItem } from '../state/stream-command.js';
+import type { PackItem } from '../state/packing.js';
 import { encodeCommand, machineName } from '../state/stream-command.js';
 
 /** Reading one extent transfers its whole pack. */

@@ -175,6 +175,7 @@ export const areas: readonly Area[] = [
       'client/saved-offsets.test.js',
       'client/manual-trim.test.js',
       'simulation/client/consumers.slow.js',
+      'simulation/client/projections.slow.js',
     ],
   },
   {

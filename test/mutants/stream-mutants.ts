@@ -27,7 +27,7 @@ export const streamMutations: readonly Mutation[] = [
   breaks(feeds, 'feed-without-horizon', 'stops a resumed read at the gaps that it began with', [
     'horizon > 0 &&',
     'false &&',
-    'FeedPositions',
+    'suffixOf',
   ]),
   breaks(feeds, 'backfill-by-stream', 'indexes the appends from before a feed unsorted', [
     'return one.command - other.command;',

@@ -61,6 +61,8 @@ class Run {
     await cluster.clock.run(this.#admin.client.cursor(cursor).save(0));
     for (let i = 0; i < 3; i += 1) this.#running.push(this.#start());
     await this.#steps(10);
+    // The backup asks one node, once, so the faults of the last steps must be over.
+    await cluster.clock.run(cluster.sleep(12_000));
     const node = await cluster.leader();
     const backup = await backUp(cluster, node);
     await this.#steps(30);

@@ -197,6 +197,34 @@ t.test('a dead letter with dropped data fails the erasure', async (t) => {
   await site.cluster.clock.run(scenario());
 });
 
+t.test(
+  'an erasure names the consumer of a feed that delays a trim, or quotes deleted data',
+  async (t) => {
+    const site = await Site.start();
+    const scenario = async (): Promise<void> => {
+      const streams = await site.openStreams();
+      const feed = await streams.feed('p/');
+      const run = (handler: (delivery: { data: Buffer }) => unknown) =>
+        feed.consume('c', { follow: false, onError() {} }, handler);
+      await run(() => {});
+      await streams.create('p/1', { content: [secrets[0]] });
+      await streams.trim('p/1', 'end');
+      await t.rejects(site.erase(), { message: /cursor 'c' of feed 'p\/' has not passed a trim/ });
+      await run(() => {});
+      await streams.create('p/2', { content: [secrets[1]] });
+      await t.rejects(run(({ data }) => Promise.reject(new Error(String(data)))));
+      await streams.delete('p/2');
+      await t.rejects(site.erase(), {
+        message: /has stopped at a removed append; let its consumer run/,
+      });
+      await run(() => {});
+      await site.erase();
+      t.same(site.secretsOnDisks, []);
+    };
+    await site.cluster.clock.run(scenario());
+  },
+);
+
 t.test("a client's last append leaves no trace of a deleted stream", async (t) => {
   const site = await Site.start();
   const scenario = async (): Promise<void> => {
