@@ -69,7 +69,14 @@ export function foreignPosition(position: string, logId: string): LogLogError | 
 export const lostHistoryRemedy =
   'check that this was intended, and then decide what to do with the data derived from the lost entries';
 
+/** The error for a position that the log does not confirm. One without a proof is no evidence of a lost history. */
 export function lostPosition(position: string): LogLogError {
+  if (position.endsWith(noProof)) {
+    const reason =
+      `position ${position} cannot be verified, because its entry had been evicted or trimmed when ` +
+      'the position was returned; use the position from a read or from end()';
+    return new LogLogError('OFFSET_INVALID', reason);
+  }
   const message =
     `the log no longer has the entries before position ${position}: the cluster was restored, ` +
     `recovered or reverted to an earlier copy; ${lostHistoryRemedy}`;

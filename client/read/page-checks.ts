@@ -63,13 +63,20 @@ export function checkHeaderPage(page: Page, offset: number): BatchHeader | undef
   throw corrupt(page.offset, `it does not contain offset ${offset}`);
 }
 
-/** Decodes the first and the last batch. A page with one batch has one edge, and an empty page none. */
+/** Decodes the first batch, the last one with entries, and the last one, each once and in this order. */
 export function edgesOf({ bytes, lastAt }: CheckedPage): Batch[] {
   if (bytes.length === 0) return [];
   const reader = new BatchReader(bytes);
   const first = reader.batch();
+  if (lastAt === 0) return [first];
   reader.at = lastAt;
-  return lastAt === 0 ? [first] : [first, reader.batch()];
+  const last = reader.batch();
+  if (last.header.kind === 'data') return [first, last];
+  let dataAt = 0;
+  for (reader.at = 0; !reader.isAtEnd; reader.advance())
+    if (reader.kind === 'data') dataAt = reader.at;
+  reader.at = dataAt;
+  return dataAt === 0 ? [first, last] : [first, reader.batch(), last];
 }
 
 /**

@@ -25,6 +25,8 @@ export interface ReadStart {
   readonly known?: ReadableEnd;
   /** The point that the first batch must adjoin, if `from` was a position. */
   readonly point?: ChainPoint | undefined;
+  /** See `VerifiedPosition`. */
+  readonly dataPoint?: ChainPoint | undefined;
 }
 
 /** The offset of the option `to`. `startOf` verifies its history. */
@@ -40,8 +42,8 @@ export async function startOf(context: ReadContext, options: ReadOptions): Promi
   if (isPosition(to)) await verifyPosition(context, to, { known, node });
   if (!isPosition(from))
     return startWithoutPosition(context, { ...options, lineage: lineage ?? known.lineage });
-  const { offset, point } = await verifyPosition(context, from, { known, node });
-  return { from: offset, mayBeginLater: false, lineage, known, point };
+  const { offset, ...points } = await verifyPosition(context, from, { known, node });
+  return { from: offset, mayBeginLater: false, lineage, known, ...points };
 }
 
 /** A follower waits for a leader, unless the reachable nodes have its positions. */

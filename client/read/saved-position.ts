@@ -17,6 +17,8 @@ export interface VerifiedPosition {
   readonly offset: number;
   /** Ties later requests to the verified history. Absent at offset 0. */
   readonly point?: ChainPoint;
+  /** The point of the last entries up to the position. It precedes `point` if those are trimmed. */
+  readonly dataPoint?: ChainPoint;
 }
 
 export interface PositionCheck {
@@ -48,7 +50,7 @@ export async function verifyPosition(
   const point = await search.pointAt(offset);
   if (point === undefined) return verifyTrimmed(context, position, await search.start());
   if (!hasProof(position, point.chain)) throw lostPosition(position);
-  return { offset, point };
+  return { offset, point, dataPoint: point };
 }
 
 /** The base of a trimmed log keeps the point of its last entries, so a reader that has them all can continue. */
@@ -64,7 +66,7 @@ async function verifyTrimmed(
   if (offset >= dataEnd && dataPoint !== undefined && firstPoint !== undefined) {
     const point = [dataPoint, firstPoint].find(({ end }) => end === offset);
     if (offset === 0 || (point !== undefined && hasProof(position, point.chain)))
-      return { offset: firstOffset, point: firstPoint };
+      return { offset: firstOffset, point: firstPoint, dataPoint };
     if (offset >= dataPoint.end) throw lostPosition(position);
   }
   const message = `position ${position} has been trimmed; the log begins at offset ${firstOffset}`;

@@ -19,12 +19,23 @@ export async function hasTrimmedEntries(
   firstOffset: number,
   signal: AbortSignal,
 ): Promise<boolean> {
+  return (await baseOfEmptyGap(cluster, offset, firstOffset, signal)) === undefined;
+}
+
+/** Like `hasTrimmedEntries`, but returns the node's confirmation. */
+export async function baseOfEmptyGap(
+  cluster: ClusterView,
+  offset: number,
+  firstOffset: number,
+  signal: AbortSignal,
+): Promise<BasePiece | undefined> {
   try {
-    const { dataEnd } = await readTrimmedPart(cluster, firstOffset, signal, offset);
-    return dataEnd === undefined || dataEnd > offset;
+    const base = await readTrimmedPart(cluster, firstOffset, signal, offset);
+    const { dataEnd } = base;
+    return dataEnd === undefined || dataEnd > offset ? undefined : base;
   } catch (error) {
     if (signal.aborted) throw error;
-    return true;
+    return undefined;
   }
 }
 

@@ -201,6 +201,37 @@ t.test('a lost position fails although a trim has removed its offset', async (t)
   await t.rejects(site.run(site.log.append('b', { expect: lost.position })), changed);
 });
 
+const rewrites = { kept: undefined, equal: 'anew', shorter: 'a', longer: 'a longer', none: '' };
+
+for (const [name, text] of Object.entries(rewrites))
+  for (const start of ['start', 'position'])
+    t.test(`a disconnected reader from ${start} at an empty gap: ${name}`, async (t) => {
+      const site = await EventSite.start(t);
+      const { cluster, log } = site;
+      await site.append('first');
+      const revert = await copyAll(cluster);
+      const { position } = await site.run(log.append('lost'));
+      // The entry is neither the first nor the last batch of its page.
+      for (let i = 0; i < 5; i += 1) await site.run(log.fence('token'));
+      const reader = site.follow({ from: start === 'start' ? start : position });
+      await site.pass(1000);
+      const seen = [...reader.seen];
+      for (const { address } of cluster.nodes) cluster.clients.cut('reader', address);
+      if (text !== undefined) await revert();
+      site.log = cluster.client('writer');
+      if (text) await site.append(text);
+      await trimIdle(site);
+      await site.append('next');
+      cluster.clients.heal();
+      const result = await site.run(Promise.race([reader.ended, cluster.sleep(60_000)]));
+      if (text === undefined) t.same([result, reader.seen], [undefined, [...seen, 'next']]);
+      else
+        t.same(
+          [(result as { code?: string } | undefined)?.code, reader.seen],
+          ['HISTORY_CHANGED', seen],
+        );
+    });
+
 t.test('a position resumes in the archive', async (t) => {
   const site = await ArchivedCluster.start(evicting);
   const { position } = await site.run(site.client.append('first', { key: 'first' }));
@@ -213,7 +244,21 @@ t.test('a position resumes in the archive', async (t) => {
     site.offsets,
   );
   t.ok(site.store.calls.get > before);
-  t.equal((await site.run(site.client.append('first', { key: 'first' }))).position, position);
+});
+
+t.test('the retry of an evicted append does not read the archive', async (t) => {
+  const site = await ArchivedCluster.start(evicting);
+  const append = () => site.run(site.client.append('first', { key: 'first' }));
+  const first = await append();
+  await site.append(40);
+  await site.pass(15_000);
+  const before = site.store.calls.get;
+  const { existing, offset, position } = await append();
+  t.same([existing, offset, site.store.calls.get], [true, first.offset, before]);
+  t.equal(offsetOfPosition(position), first.end);
+  await t.rejects(site.run(collect(site.client.read({ from: position }))), {
+    code: 'OFFSET_INVALID',
+  });
 });
 
 function bound(site: EventSite): Pick<EventSite, 'log' | 'run'> {

@@ -117,9 +117,9 @@ export const consumerMutations: readonly Mutation[] = [
     'Consumer',
   ]),
   breaks(consumer, 'trimmed-entries-skipped', 'passes over trimmed entries silently', [
-    'return dataEnd === undefined || dataEnd > offset;',
-    'return false;',
-    'hasTrimmedEntries',
+    'dataEnd === undefined || dataEnd > offset',
+    'false',
+    'baseOfEmptyGap',
   ]),
   breaks(consumer, 'save-over-entries-skipped', 'skips a save that passes entries', [
     'from <= saved && saved <= offset',

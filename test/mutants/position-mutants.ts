@@ -35,6 +35,11 @@ export const positionMutations: readonly Mutation[] = [
     '',
     'verifyTrimmed',
   ]),
+  breaks(position, 'gap-hides-revert', 'lets a running reader enter another history at a gap', [
+    'hasOtherEntries(base, this.#dataPoint)',
+    'false',
+    'HistoryGuard',
+  ]),
   breaks(position, 'expect-unproven', 'accepts a condition from a lost history of equal length', [
     'hasProof(position, chain) ? undefined : lostPosition(position)',
     'undefined',

@@ -152,16 +152,22 @@ export class History {
     return part;
   }
 
-  /** The chain value of the batch that ends at `end`. Undefined if there is none, or a trim has left no trace of it. */
+  /**
+   * The chain value of the batch that ends at `end`, if this node has it. An append waits for the result, so the archive is
+   * never read.
+   */
   async chainAt(end: number): Promise<Chain | undefined> {
+    const { log, committed } = this.#parts.store;
+    if (committed.dataPoint.end === end) return committed.dataPoint.chain;
     try {
-      if (end > this.firstOffset) {
-        const [batch] = batchesOf(await this.read(end - 1, 1, end));
+      if (end > log.firstOffset) {
+        const [batch] = batchesOf(await log.read(end - 1, 1, end));
         return batch && batchEnd(batch.header) === end ? batch.header.chain : undefined;
       }
     } catch (error) {
       if (!isTooLate(error)) throw error;
     }
+    if (this.firstOffset < log.firstOffset) return undefined;
     const { dataPoint, firstPoint } = await this.trimmedPart(this.firstOffset);
     return [dataPoint, firstPoint].find((point) => point?.end === end)?.chain;
   }

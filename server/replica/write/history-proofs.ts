@@ -11,7 +11,7 @@ import {
 } from '../../../proto/position.js';
 import type { Store } from '../store.js';
 
-/** Resolves to the chain value of the batch that ends at the offset; undefined if that is gone. */
+/** Resolves to the chain value of the batch that ends at the offset; undefined if this node no longer has it. */
 export type ChainLookup = (end: number) => Promise<Chain | undefined>;
 
 /** The chain value of the last entries of an earlier release, which the state of the log lacks. */

@@ -52,9 +52,11 @@ t.test('the leader reads the proof of the last old entry, and retries a failed r
     await Promise.resolve();
   }
   t.same([proofs.delayOf(position), proofs.conflictOf(position)], [undefined, undefined]);
-  t.equal(
-    proofs.conflictOf(formatPosition('log', batchEnd(data), noProof))?.code,
-    'HISTORY_CHANGED',
+  t.same(
+    ['1'.repeat(16), noProof].map(
+      (proof) => proofs.conflictOf(formatPosition('log', batchEnd(data), proof))?.code,
+    ),
+    ['HISTORY_CHANGED', 'OFFSET_INVALID'],
   );
   t.equal(lookups, 2);
 });
