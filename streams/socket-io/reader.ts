@@ -114,6 +114,18 @@ export class Reader {
       await untilAborted((this.#progress ??= deferred()).promise, signal);
   }
 
+  /** False for a position of a lost history, whose places the stream has reused. One that is trimmed passes unverified. */
+  async isOfThisHistory(position: Position, signal: AbortSignal): Promise<boolean> {
+    const { streams, path } = this.#context;
+    const [offset] = position.split('.');
+    try {
+      for await (const _chunk of streams.read(path, { from: offset, to: offset, signal })) break;
+      return true;
+    } catch (error) {
+      return asLogLogError(error).code === 'OFFSET_TRIMMED';
+    }
+  }
+
   async #inspectOrCreate(): Promise<Pick<StreamInfo, 'nextOffset' | 'consumers'>> {
     const { streams, path } = this.#context;
     for (;;) {

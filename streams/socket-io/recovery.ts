@@ -51,7 +51,7 @@ export class Recovery {
     const { context, reader, history } = this.#instance;
     const offset = parseOffset(offsetText);
     if (offset === undefined) return undefined;
-    const record = await this.#finalRecord(pid);
+    const record = await this.#finalRecord(pid, offset);
     if (record === undefined || record.state === 'ended') return undefined;
     const { sid, rooms, data, generation, timeMs, keepMs } = record;
     // A failed instance has not recorded the disconnection, so the earliest possible time counts.
@@ -95,15 +95,18 @@ export class Recovery {
     if (socket !== undefined) this.#instance.sessionWriter.end(socket, 'ended');
   }
 
-  /** The record after the session's previous instance has let go of it, or has failed. */
-  async #finalRecord(pid: string): Promise<SessionRecord | undefined> {
-    const { context, sessions, members, requests } = this.#instance;
+  /** The record after the session's previous instance has let go of it, or has failed. Undefined if the offset is lost. */
+  async #finalRecord(pid: string, offset: ClientOffset): Promise<SessionRecord | undefined> {
+    const { context, reader, sessions, members, requests } = this.#instance;
     const { clock, id, leaving } = context;
     const scope = new Scope(clock, 'recovery', { timeoutMs: restoreMsMax }, leaving);
     try {
-      await this.#instance.synchronize(scope.signal);
+      const [isValid] = await Promise.all([
+        reader.isOfThisHistory(offset.position, scope.signal),
+        this.#instance.synchronize(scope.signal),
+      ]);
       const record = sessions.get(pid);
-      if (record?.nsp !== this.#nsp.name) return undefined;
+      if (!isValid || record?.nsp !== this.#nsp.name) return undefined;
       const { state, from, nsp, sid } = record;
       if (state !== 'connected' || (from !== id && !members.others.has(from))) return record;
       if (from === id) {

@@ -124,3 +124,20 @@ t.test('a connection may be quiet for longer than maxDisconnectionDuration', asy
   Reflect.set(client.socket, '_lastOffset', offset.replace(/\d+$/, '0'));
   t.equal(await client.reconnect(b), true);
 });
+
+t.test('an offset of a lost history gets a new session', async (t) => {
+  const server = await (await Servers.open(t)).start(recovering);
+  const client = await greeted(t, server);
+  await dropFrom(server, client);
+  await settled(server);
+  t.equal(await client.reconnect(server), true);
+  server.io.emit('stored');
+  await client.received('stored');
+  await dropFrom(server, client);
+  // After a revert to a copy, the stream has the same place with another check.
+  const offset = String(Reflect.get(client.socket, '_lastOffset'));
+  const lost = offset.replace(/_[\da-f]{12}\./, '_000000000000.');
+  t.not(lost, offset);
+  Reflect.set(client.socket, '_lastOffset', lost);
+  t.equal(await client.reconnect(server), false);
+});
