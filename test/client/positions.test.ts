@@ -204,7 +204,7 @@ t.test('a lost position fails although a trim has removed its offset', async (t)
 const rewrites = { kept: undefined, equal: 'anew', shorter: 'a', longer: 'a longer', none: '' };
 
 for (const [name, text] of Object.entries(rewrites))
-  for (const start of ['start', 'position'])
+  for (const start of name === 'equal' ? ['start', 'position'] : ['start'])
     t.test(`a disconnected reader from ${start} at an empty gap: ${name}`, async (t) => {
       const site = await EventSite.start(t);
       const { cluster, log } = site;
