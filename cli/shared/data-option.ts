@@ -13,7 +13,7 @@ import { setNamedTarget } from './suggested-command.js';
  * `status` and `health` do.
  */
 const dataCommands =
-  /^(keys|jobs|locks|groups|console|backup|append|cat|tail|end|cursors)( |$)|^streams (list|show|append|tail|delete)$|^logs (list|adopt)$/;
+  /^(keys|jobs|locks|groups|console|backup|append|cat|tail|end|cursors)( |$)|^streams (list|show|append|tail|delete|feeds)$|^logs (list|adopt)$/;
 
 /** These depend on the application's state or release, so the node of another command cannot stand in for it. */
 const applicationCommands = /^(status|health|upgrade)( |$)/;

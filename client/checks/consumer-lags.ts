@@ -7,6 +7,7 @@ import { internal } from '../internal.js';
 import type { LogsCheck } from './catalogue-checks.js';
 import { isServed } from './log-checks.js';
 import type { ConsumerRow, Consumers } from './consumer-rows.js';
+import { joinedConsumers } from './consumer-rows.js';
 
 /** Failures that mean that a log is not the caller's concern. */
 const omittedCodes: ReadonlySet<string> = new Set(['PERMISSION_DENIED', 'UNKNOWN_LOG']);
@@ -28,7 +29,7 @@ export async function consumersIn(
     }
   };
   const rows = (await Promise.all(logs.map(rowsOf))).flat();
-  return { rows: rows.sort((one, other) => other.oldestWaitMs - one.oldestWaitMs), unchecked };
+  return joinedConsumers({ rows, unchecked });
 }
 
 /** `status` is that of the log `selected`. A log without a leader cannot answer, and has a finding of its own. Never rejects. */

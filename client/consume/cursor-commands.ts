@@ -1,6 +1,6 @@
 /** The commands that repair a consumer, as errors and findings suggest them. The console's page uses this file too. */
 import { printable } from '../../common/printable.js';
-import { quotedCommand } from '../../common/shell-commands.js';
+import { quotedCommand, shellWord } from '../../common/shell-commands.js';
 
 export interface NamedCursor {
   readonly name: string;
@@ -15,7 +15,7 @@ export function cursorTitle({ name, feed }: NamedCursor): string {
 }
 
 export function logFlags({ log, feed }: NamedCursor): string[] {
-  if (feed !== undefined) return ['--feed', feed];
+  if (feed !== undefined) return ['--feed', shellWord(feed)];
   return log === null || log === undefined ? [] : ['--log', log];
 }
 
@@ -30,7 +30,7 @@ export function cursorCommand(
 }
 
 /** With `--offset`, repeating the command cannot skip a second entry. */
-export function skipCommand(cursor: NamedCursor, offset: number): string {
+export function skipCommand(cursor: NamedCursor, offset: number | string): string {
   return cursorCommand('skip', cursor, [], ['--offset', `${offset}`]);
 }
 
@@ -45,4 +45,9 @@ export function missedEntries(cursor: NamedCursor, firstOffset: number): string 
 /** Completes a sentence about the cursor of a feed that a size or age limit has passed. */
 export function missedAppends(cursor: NamedCursor): string {
   return `has missed appends that were dropped before it read them; to continue without them, run ${cursorCommand('skip', cursor)}`;
+}
+
+/** Whether a consumer's error is that of `missedEntries` or `missedAppends`. */
+export function isAboutGap(error: string): boolean {
+  return /has missed (entries|appends) that were /.test(error);
 }

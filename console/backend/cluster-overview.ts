@@ -13,11 +13,11 @@ import type { Route } from '../../streams/state/stream-command.js';
 import type { Streams } from '../../streams/streams.js';
 import type { CheckedLog, LogsCheck } from '../../client/checks/catalogue-checks.js';
 import { commitOffsetOf, replicaLagBytes } from '../../client/checks/catalogue-checks.js';
-import { checkConsumers } from '../../client/checks/consumer-lags.js';
 import type { Finding } from '../../client/checks/finding-kinds.js';
 import { findingKinds } from '../../client/checks/finding-kinds.js';
 import { faultTolerance } from '../../client/checks/fault-tolerance.js';
 import { findingsOf } from '../../client/checks/findings.js';
+import { checkAllConsumers } from '../../streams/checks/feed-checks.js';
 import { checkGroups } from '../../streams/checks/group-checks.js';
 import { checkJobs } from '../../client/checks/job-checks.js';
 import { archiveIn, checkLeader, isServed } from '../../client/checks/log-checks.js';
@@ -210,7 +210,7 @@ export class ClusterSurvey {
     const next = this.#machines.get(leaderAgeMsMax, async () => {
       const [shards, consumers, groups, jobs] = await Promise.all([
         checkShards(this.#client, status, logs, machinesTimeoutMs),
-        checkConsumers(this.#client, status, logs, machinesTimeoutMs),
+        checkAllConsumers(this.#client, status, logs, machinesTimeoutMs, this.#sources.streams?.()),
         checkGroups(this.#client, status, machinesTimeoutMs, this.#sources.streams?.()),
         checkJobs(this.#client, status, machinesTimeoutMs),
       ]);

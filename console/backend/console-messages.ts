@@ -184,7 +184,7 @@ export interface CursorRow {
   readonly oldestWaitMs?: number;
   /** Data that the consumer had not read was removed. */
   readonly hasMissed: boolean;
-  readonly failure?: ConsumerFailure | undefined;
+  readonly failure?: ConsumerFailure<number | string> | undefined;
 }
 
 export interface Position {

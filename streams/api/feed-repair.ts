@@ -3,13 +3,15 @@ import { cursorTitle } from '../../client/consume/cursor-commands.js';
 import { untilObeyed } from '../../client/consume/cursor-repair.js';
 import { untilAborted } from '../../common/call-scope.js';
 import { checkOptions } from '../../common/option-types.js';
-import type { FeedConsumer, FeedSummary } from '../service/feed-consumers.js';
+import type { FeedConsumer, FeedSummary } from '../../proto/feed-summary.js';
 import type { StreamService } from '../service/stream-service.js';
 import { throwCallError } from './call-errors.js';
 import { checkedPrefix } from './feed.js';
 import type { FeedReadOptions } from './feed-options.js';
 import { positionType } from './feed-pages.js';
 import { FeedSource } from './feed-source.js';
+
+type Placement = Pick<FeedReadOptions, 'from' | 'since'>;
 
 export interface FeedCursorName {
   readonly feed: string;
@@ -38,28 +40,35 @@ export class FeedRepair {
     return found?.consumers.find((each) => each.name === name);
   }
 
-  /** Moves or creates a cursor. With `expect`, it does so only from that position. It waits until a checkpoint has followed. */
+  /**
+   * Moves or creates a cursor, and returns its new position. With `expect`, it does so only from that position, and with
+   * `isForward` too, it leaves a cursor that is already further. It waits until a checkpoint has followed.
+   */
   async set(
     cursor: FeedCursorName,
-    placement: Pick<FeedReadOptions, 'from' | 'since'>,
+    { isForward, ...placement }: Placement & { readonly isForward?: boolean },
     expect: string | undefined,
     signal: AbortSignal,
-  ): Promise<void> {
+  ): Promise<string> {
     checkOptions('set', { from: placement.from }, { from: positionType });
-    await this.#sourceOf(cursor).save('set', placement, expect, signal);
+    const source = this.#sourceOf(cursor, placement);
+    const position = await source.positionOf(undefined, signal);
+    if (isForward && expect !== undefined && position <= expect) return expect;
+    await source.change({ action: 'set', position, skipsTrimmed: false, expect }, signal);
     await untilObeyed(
       this.#service.clock,
       cursorTitle(cursor),
       () => this.find(cursor, signal),
       signal,
     );
+    return position;
   }
 
   remove(cursor: FeedCursorName, signal: AbortSignal): Promise<void> {
     return this.#sourceOf(cursor).change({ action: 'remove' }, signal);
   }
 
-  #sourceOf({ feed, name }: FeedCursorName): FeedSource {
-    return new FeedSource(this.#service, checkedPrefix(feed), name, {});
+  #sourceOf({ feed, name }: FeedCursorName, placement: Placement = {}): FeedSource {
+    return new FeedSource(this.#service, checkedPrefix(feed), name, placement);
   }
 }

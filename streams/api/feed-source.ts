@@ -57,19 +57,10 @@ export class FeedSource implements Source<string, FeedDelivery> {
     for (;;) {
       const offset = await this.readCursor(signal);
       if (offset !== undefined) return { ...end, offset };
-      await this.save('create', this.#placement, undefined, signal);
+      const { from: position } = await this.#locate(this.#placement, signal);
+      const start = { position, skipsTrimmed: skipsTrimmed(this.#placement) };
+      await this.change({ action: 'create', ...start }, signal);
     }
-  }
-
-  /** Creates or moves the cursor. With `expect`, it does so only from that position. */
-  async save(
-    action: 'create' | 'set',
-    placement: Placement,
-    expect: string | undefined,
-    signal: AbortSignal,
-  ): Promise<void> {
-    const { from: position } = await this.#locate(placement, signal);
-    await this.change({ action, position, skipsTrimmed: skipsTrimmed(placement), expect }, signal);
   }
 
   /** The restore may have lost the feed too. */

@@ -2,13 +2,12 @@
 import type { ClusterStatus } from '../../client/calls.js';
 import type { Client } from '../../client/client.js';
 import { internal } from '../../client/internal.js';
-import { Scope, untilAborted } from '../../common/call-scope.js';
 import { formatSize } from '../../common/wording.js';
 import { asLogLogError } from '../../proto/errors.js';
 import type { Streams } from '../streams.js';
 import type { Backlog } from '../workers/backlogs.js';
-import { isServed } from '../../client/checks/log-checks.js';
 import type { Finding } from '../../client/checks/finding-kinds.js';
+import { onServedStreams } from './served-streams.js';
 
 /** A loss cannot be repaired, so after this time it no longer changes the exit status. */
 const recentMs = 24 * 3_600_000;
@@ -20,39 +19,17 @@ export async function checkGroups(
   timeoutMs: number,
   open?: Streams,
 ): Promise<Finding[]> {
-  if (leader === null || !(await servesStreams(client, timeoutMs, open !== undefined))) return [];
-  const { Streams } = await import('../streams.js');
-  const scope = new Scope(client.environment.clock, 'counting their backlogs', { timeoutMs });
-  const check = async ({ groups }: Streams): Promise<Finding[]> =>
-    (await untilAborted(groups[internal].recentBacklogs(), scope.signal)).flatMap(groupFindings);
+  if (leader === null) return [];
+  const run = ({ groups }: Streams): Promise<readonly Backlog[]> =>
+    groups[internal].recentBacklogs();
   try {
-    if (open !== undefined) return await check(open);
-    await using streams = await Streams.open(client, { replica: false });
-    return await check(streams);
+    const check = { what: 'counting their backlogs', timeoutMs, open, run };
+    return (await onServedStreams(client, check))?.flatMap(groupFindings) ?? [];
   } catch (error) {
     const { message } = asLogLogError(error);
     const text = `consumer groups were not checked: ${message}`;
     return [{ kind: 'unchecked', text, sourceLogs: [undefined] }];
-  } finally {
-    scope.end();
   }
-}
-
-/**
- * False until the log of the streams exists, and while it is unavailable, which has a finding of its own. `isOpen` says that
- * the caller serves them.
- */
-export async function servesStreams(
-  client: Client,
-  timeoutMs: number,
-  isOpen = false,
-): Promise<boolean> {
-  const listed = await client.logs.list({ linearizable: false, timeoutMs }).catch(() => undefined);
-  const { machines, nodes = [] } = listed ?? {};
-  if (listed !== undefined && (machines === undefined || !isServed(machines))) return false;
-  return (
-    isOpen || nodes.some(({ reachable, services }) => reachable && services.includes('streams'))
-  );
 }
 
 function groupFindings({

@@ -10,7 +10,7 @@ import type { Route } from '../state/stream-command.js';
 import type { LogsCheck } from '../../client/checks/catalogue-checks.js';
 import type { Finding } from '../../client/checks/finding-kinds.js';
 import { storePattern } from '../../client/checks/salvage-advice.js';
-import { servesStreams } from './group-checks.js';
+import { servesStreams } from './served-streams.js';
 
 /** Asks a node that serves the streams, if there is one. Never rejects. */
 export async function checkShards(

@@ -1,7 +1,7 @@
 /** What a gateway knows of the consumers of a feed (state/feed-cursors.ts), for themselves and for operators. */
 import { rawOf } from '../../machine/store/key-values.js';
-import type { ConsumerFailure, CursorHolder } from '../../proto/cursor-lease.js';
 import { crashReason, leaseMsMax, leaseMsMin, reportLengthMax } from '../../proto/cursor-lease.js';
+import type { FeedConsumer, FeedSummary } from '../../proto/feed-summary.js';
 import { ColdData } from '../state/extents.js';
 import type { FeedCursor, FeedCursorCommand } from '../state/feed-cursors.js';
 import { cursorsOf, leaseEndOf, waitingSinceMs } from '../state/feed-cursors.js';
@@ -39,33 +39,7 @@ export interface FeedCursorState {
   readonly isEndless: boolean;
 }
 
-export interface FeedConsumer {
-  readonly name: string;
-  readonly position: string;
-  /** The approximate size of the index after the position; 0 if nothing is waiting. */
-  readonly lagBytes: number;
-  readonly oldestWaitMs: number;
-  readonly holder?: CursorHolder;
-  /** Unless it is general, its offset is the position of the entry, after which a skip continues. */
-  readonly failure?: ConsumerFailure<string>;
-  /** The first append that it has not processed. */
-  readonly next?: { readonly path: string; readonly position: string; readonly timeMs: number };
-  /** Set in place of `next` if appends were trimmed before it read them. It is the position that continues after them. */
-  readonly afterGap?: string;
-  readonly hasCheckpoint: boolean;
-  /** The cursor was set, and its holder has not moved the checkpoint yet. */
-  readonly isMoving: boolean;
-}
-
-export interface FeedSummary {
-  readonly prefix: string;
-  readonly timeMs: number;
-  /** Approximate. */
-  readonly indexBytes: number;
-  /** Whether the appends from before the feed are still to be indexed. */
-  readonly isIndexing: boolean;
-  readonly consumers: readonly FeedConsumer[];
-}
+type Ahead = Pick<FeedConsumer, 'next' | 'afterGap'>;
 
 export function cursorStateOf(
   gateway: Gateway,
@@ -99,7 +73,7 @@ function consumerOf(gateway: Gateway, feed: Feed, state: FeedCursorState): FeedC
   const sinceMs = ahead?.next?.timeMs ?? waitingSinceMs(gateway.store, feed, cursor);
   const crash = crashes > 0 &&
     ahead?.next && { offset: ahead.next.position, attempts: crashes, error: crashReason(crashes) };
-  const failure = cursor.failure ?? crash;
+  const failure = isCurrent(cursor.failure, ahead) ? cursor.failure : crash;
   return {
     name,
     position,
@@ -115,11 +89,15 @@ function consumerOf(gateway: Gateway, feed: Feed, state: FeedCursorState): FeedC
   };
 }
 
+/** A failure outlasts its reporter, and the append that has caused it may have been deleted since. */
+function isCurrent(failure: FeedCursor['failure'], ahead: Ahead | undefined): boolean {
+  if (failure === undefined || failure.isGeneral === true) return failure !== undefined;
+  if (ahead?.next === undefined) return ahead !== undefined;
+  return !isAfter(readPosition(ahead.next.position).place, readPosition(failure.offset).place);
+}
+
 /** Undefined if nothing follows the position. The result is empty if the search has given up. */
-function aheadOf(
-  view: FeedView,
-  position: string,
-): Pick<FeedConsumer, 'next' | 'afterGap'> | undefined {
+function aheadOf(view: FeedView, position: string): Ahead | undefined {
   const { place: start, horizon } = readPosition(position);
   let left = searchedMax;
   try {

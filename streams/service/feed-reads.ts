@@ -2,6 +2,7 @@
 import { sleep } from '../../common/call-scope.js';
 import { streamPages } from '../../proto/buffer-owners.js';
 import { LogLogError } from '../../proto/errors.js';
+import type { FeedSummary } from '../../proto/feed-summary.js';
 import { ColdData } from '../state/extents.js';
 import type { StoredEntry } from '../state/feed-entries.js';
 import { encodeEntries, headBytesWith } from '../state/feed-entries.js';
@@ -22,7 +23,7 @@ import type { Lineages } from '../state/lineages.js';
 import { pageBytesMax } from '../state/stream-page.js';
 import { backfill } from './feed-backfills.js';
 import { FeedView, onFeed } from './feed-view.js';
-import type { FeedCursorState, FeedSummary } from './feed-consumers.js';
+import type { FeedCursorState } from './feed-consumers.js';
 import { cursorStateOf, summaryOf } from './feed-consumers.js';
 import type { Gateway } from './gateway.js';
 

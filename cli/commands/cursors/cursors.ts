@@ -3,10 +3,11 @@ import { Command } from 'commander';
 import { consumerFindings } from '../../../client/checks/consumer-findings.js';
 import { consumersIn, logNamesOf } from '../../../client/checks/consumer-lags.js';
 import type { ConsumerRow, Consumers } from '../../../client/checks/consumer-rows.js';
-import { shownOffset } from '../../../client/checks/consumer-rows.js';
+import { joinedConsumers, shownOffset } from '../../../client/checks/consumer-rows.js';
 import type { Client } from '../../../index.js';
 import { machineLogName } from '../../../proto/machine-log.js';
 import { isConsumerCursor } from '../../../proto/protective-cursors.js';
+import { feedConsumersIn } from '../../../streams/checks/feed-checks.js';
 import type { ClusterOptions, JsonOption } from '../../shared/command-options.js';
 import {
   withDefault,
@@ -35,14 +36,21 @@ export function cursorsCommand(): Command {
     .addCommand(skipSubcommand())
     .addCommand(setSubcommand())
     .addCommand(removeSubcommand())
-    .addHelpText('after', examples('loglog cursors', 'loglog cursors show mailer --log orders'));
+    .addHelpText(
+      'after',
+      examples(
+        'loglog cursors',
+        'loglog cursors show mailer --log orders',
+        'loglog cursors show table --feed orders/',
+      ),
+    );
 }
 
 function listCommand(): Command {
   return commandOnCluster('list', 'list consumer cursors and their lag')
     .addOption(logOption())
     .description(
-      'List the cursors of a log with their offsets and their lag. Without --log, also list the cursors of state machines and the consumers of every named log. Names that begin with machine/ mark snapshots, and their lag is normal. Their offsets are those of the log _machines.',
+      'List the cursors of a log with their offsets and their lag. Without --log, also list the cursors of state machines and the consumers of every named log and feed. Names that begin with machine/ mark snapshots, and their lag is normal. Their offsets are those of the log _machines.',
     )
     .addOption(timeoutOption('the request', '10s'))
     .addHelpText(
@@ -60,11 +68,16 @@ function listCommand(): Command {
           const offset = shownOffset(failing.find(({ name }) => name === each.name) ?? each);
           return [each.name, `${offset}`, ...lagCells(each)];
         });
-        const errors = [...failing, ...others.rows.filter(({ failure }) => failure)]
+        const errors = [
+          ...failing,
+          ...others.rows.filter(({ failure, afterGap }) => failure ?? afterGap),
+        ]
           .flatMap(consumerFindings)
           .map(({ text }) => withNamedTarget(text));
         if (options.json && others.unchecked.length > 0)
           warn(`the consumers of these logs are unknown: ${others.unchecked.join(', ')}`);
+        if (options.json && others.feedsFailure !== undefined)
+          warn(`the consumers of feeds are unknown: ${others.feedsFailure}`);
         await printResult(
           options,
           { cursors, consumers: [...own, ...others.rows] },
@@ -88,7 +101,7 @@ async function failingIn(
 /** `log` is set for the cursor of a state machine that is listed among those of the default log. */
 type ListedCursor = Awaited<ReturnType<Client['cursors']>>[number] & { readonly log?: string };
 
-/** Returns the cursors of the client's log and, without `--log`, those of the state machines and the consumers of other logs. */
+/** Returns the cursors of the client's log and, without `--log`, those of the state machines and the consumers of other logs and of feeds. */
 export async function listCursors(
   client: Client,
   { log, timeout }: Pick<ClusterOptions, 'log' | 'timeout'>,
@@ -97,8 +110,11 @@ export async function listCursors(
   const own = await client.cursors(limits);
   const timeoutMs = timeout ?? namedLogTimeoutMs;
   const names = log === undefined ? await logNamesOf(client, timeoutMs) : [];
-  const others = await consumersIn(client, names, timeoutMs);
-  if (!names.includes(machineLogName)) return { cursors: own, others };
+  const hasMachines = names.includes(machineLogName);
+  const parts = [consumersIn(client, names, timeoutMs)];
+  if (hasMachines) parts.push(feedConsumersIn(client, timeoutMs));
+  const others = joinedConsumers(...(await Promise.all(parts)));
+  if (!hasMachines) return { cursors: own, others };
   const machines = await client.log(machineLogName).cursors(limits);
   const cursors = [
     // During a migration, the default log still has the old cursors of the machines.

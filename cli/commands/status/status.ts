@@ -2,6 +2,7 @@
 import type { Command } from 'commander';
 import type { LogsCheck } from '../../../client/checks/catalogue-checks.js';
 import { checkConsumers } from '../../../client/checks/consumer-lags.js';
+import { checkAllConsumers } from '../../../streams/checks/feed-checks.js';
 import { checkGroups } from '../../../streams/checks/group-checks.js';
 import { checkJobs } from '../../../client/checks/job-checks.js';
 import { checkShards } from '../../../streams/checks/shard-checks.js';
@@ -32,7 +33,7 @@ export function statusCommand(): Command {
     .addOption(logOption())
     .description(
       'Show the leader and the state of every node, and check the replicas, zones, archive and space of every ' +
-        'log, whether every shard serves its streams, and whether consumers and consumer groups keep failing or have missed data. Also shows the lag of consumers, job queues, held locks and the number of keys. Exits with status 3 if there is no leader, a node is unreachable, or a problem is found.',
+        'log, whether every shard serves its streams, and whether consumer groups and the consumers of logs and feeds keep failing or have missed data. Also shows the lag of consumers, job queues, held locks and the number of keys. Exits with status 3 if there is no leader, a node is unreachable, or a problem is found.',
     )
     .addOption(timeoutOption('each node', '3s'))
     .addHelpText('after', examples('loglog status', 'loglog status --json | jq .leader'))
@@ -84,7 +85,7 @@ export async function checkCluster(
   return {
     ...logs,
     shards: await checkShards(client, status, logs, timeoutMs),
-    consumers: await checkConsumers(client, status, logs, timeoutMs),
+    consumers: await checkAllConsumers(client, status, logs, timeoutMs),
     groups: await checkGroups(client, status, timeoutMs),
     jobs: await checkJobs(client, status, timeoutMs),
   };
