@@ -9,7 +9,9 @@ import type { Sent } from '../machine/command.js';
 import { CommandCodec } from '../machine/command.js';
 import { machineNameIn } from '../proto/machine-entries.js';
 import { appendsIn } from './state/append-batch.js';
+import { itemsWithData } from './state/atomic-appends.js';
 import { asArray } from './state/json-messages.js';
+import type { AtomicCommand, CreateCommand } from './state/stream-command.js';
 import { decodeCommand, machineName } from './state/stream-command.js';
 import { isJson } from './state/stream-record.js';
 
@@ -93,9 +95,25 @@ function machineAction({ kind, data }: Sent): Action {
 function streamActions(payload: Buffer): Action[] | undefined {
   const { command, bytes } = decodeCommand(payload);
   if (typeof command.op !== 'string') return undefined;
-  if (command.op !== 'batch') return [streamAction(command, bytes)];
-  const actions = appendsIn(command, bytes).map((each) => streamAction(each.command, each.bytes));
+  if (command.op !== 'batch' && command.op !== 'atomic') return [streamAction(command, bytes)];
+  const actions =
+    command.op === 'atomic'
+      ? atomicActions(command, bytes)
+      : appendsIn(command, bytes).map((each) => streamAction(each.command, each.bytes));
   return actions.length === 0 ? undefined : actions;
+}
+
+function atomicActions({ items }: AtomicCommand, payload: Buffer): Action[] {
+  return itemsWithData(items, payload).map(
+    ({ item: { path, contentType, expect }, bytes }, index) => {
+      const condition = expect === null ? { isFirst: true as const } : { ifMatch: expect };
+      const action = streamAction(
+        { op: 'append', path, contentType, closes: false, ...condition },
+        bytes,
+      );
+      return { ...action, details: { ...action.details, atomic: `${index + 1}/${items.length}` } };
+    },
+  );
 }
 
 function streamAction(command: StreamCommand, bytes: Buffer): Action {
@@ -110,20 +128,8 @@ function streamAction(command: StreamCommand, bytes: Buffer): Action {
 /** Fields that are absent or have no effect are undefined. */
 function streamDetails(command: StreamCommand, bytes: Buffer): object {
   switch (command.op) {
-    case 'create': {
-      const { contentType, source, ttlSeconds, expiresMs, maxBytes, maxAgeSeconds, isClosed } =
-        command;
-      const expiresAt = expiresMs === undefined ? undefined : new Date(expiresMs).toISOString();
-      return {
-        contentType,
-        source,
-        ttlSeconds,
-        expiresAt,
-        maxBytes,
-        maxAgeSeconds,
-        close: isClosed || undefined,
-      };
-    }
+    case 'create':
+      return createDetails(command);
     case 'append': {
       const { producer, ifMatch, isFirst, trimBefore, closes, error } = command;
       const { id, epoch, sequence = command.sequence } = producer ?? {};
@@ -171,6 +177,7 @@ function streamDetails(command: StreamCommand, bytes: Buffer): object {
       return { expect: command.ifMatch };
     case 'cursor':
       return { prefix: command.prefix, name: command.name, action: command.action };
+    case 'atomic':
     case 'backfill':
     case 'batch':
     case 'touch':
@@ -179,6 +186,20 @@ function streamDetails(command: StreamCommand, bytes: Buffer): object {
     default:
       return {};
   }
+}
+
+function createDetails(command: CreateCommand): object {
+  const { contentType, source, ttlSeconds, expiresMs, maxBytes, maxAgeSeconds, isClosed } = command;
+  const expiresAt = expiresMs === undefined ? undefined : new Date(expiresMs).toISOString();
+  return {
+    contentType,
+    source,
+    ttlSeconds,
+    expiresAt,
+    maxBytes,
+    maxAgeSeconds,
+    close: isClosed || undefined,
+  };
 }
 
 /** JSON messages are shown as an array, as a reader receives them. */

@@ -66,11 +66,23 @@ export class ShardRouter {
   #logOf(name: Operation, request: object): string | undefined {
     if (this.routes.length === 0 || !('path' in request)) return undefined;
     const shard = shardOf(this.routes, String(request.path));
+    if (name === 'appendAll') this.#checkOneShard(request as RequestOf<'appendAll'>);
     const source = name === 'create' ? (request as RequestOf<'create'>).command.source : undefined;
     if (source === undefined || shardOf(this.routes, source)?.key === shard?.key) return shard?.log;
     throw new Rejected(
       'STREAM_CONFLICT',
       `a fork must have the same shard key as its source; use a path such as ${source}/copy`,
+    );
+  }
+
+  /** Two shard keys share a log only by chance, so they are refused in any case. */
+  #checkOneShard({ path, items }: RequestOf<'appendAll'>): void {
+    const key = shardOf(this.routes, path)?.key;
+    const other = items.find((item) => shardOf(this.routes, item.path)?.key !== key);
+    if (other === undefined) return;
+    throw new Rejected(
+      'INVALID_ARGUMENT',
+      `appendAll cannot span shards, and ${path} and ${other.path} do not have the same shard key; use paths that share the segment after the sharded prefix, or that are not sharded`,
     );
   }
 

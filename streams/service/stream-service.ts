@@ -9,6 +9,7 @@ import type { Client } from '../../client/client.js';
 import type { Clock, RandomSource } from '../../common/clock.js';
 import type { Logger } from '../../common/logger.js';
 import { isPlainName } from '../../common/stream-names.js';
+import type { AwakeTime } from '../../host/awake-time.js';
 import { erasureHandler } from '../../host/erasure.js';
 import { Host } from '../../host/host.js';
 import { hostsOf } from '../../host/router.js';
@@ -66,6 +67,7 @@ export class StreamService {
   readonly order: StreamOrder;
   readonly clock: Clock;
   readonly random: RandomSource;
+  readonly awake: AwakeTime;
   /** The live readers of HTTP requests. A signal ends them, and their clients resume elsewhere. */
   readonly followers: Followers;
   /** The application's own live readers, which outlast a signal. */
@@ -107,6 +109,7 @@ export class StreamService {
     this.#scope = new Scope(this.clock, 'the streams', {});
     this.order = new StreamOrder(this.clock);
     const forwarder = new Forwarder(host.client, this.#hosted, this.closing);
+    this.awake = forwarder.relay.router.caller.awake;
     const onOpened = (gateway: Gateway, isFirstUse: boolean): void => {
       // The known routes remain valid while the machine is stopped.
       this.#followRoutes(gateway).catch(() => {});
@@ -228,6 +231,12 @@ export class StreamService {
       'RESERVED_PATH',
       'the prefix __ds is reserved for subscriptions, which this server does not implement; use another path for streams',
     );
+  }
+
+  /** Throws unless the application may append to the stream, or with `isFirst` create it. */
+  async checkWritable(path: string, isFirst: boolean): Promise<void> {
+    if (isTicksPath(path)) throw reservedForSchedules();
+    if (isFirst) await this.checkNotReserved(path);
   }
 
   /** Lets other work run between the pages of a long read. */

@@ -2,6 +2,7 @@
 import type { KeyValues } from '../../machine/store/key-values.js';
 import type { BuiltInCommand, Command } from '../../machine/machine-options.js';
 import { appendsIn } from './append-batch.js';
+import { applyAtomic } from './atomic-appends.js';
 import { applyBinding, applyCheckpoint } from './checkpoints.js';
 import { applyConsumer } from './consumers.js';
 import { applyBackfill } from './feed-backfill.js';
@@ -179,6 +180,10 @@ function applyDecoded(
       return version < groupsVersion
         ? notUpgraded
         : withSweep((step) => applyBatch(step, command, sessions));
+    case 'atomic':
+      return version < stampsVersion
+        ? notUpgraded
+        : withSweep((step) => appliedWith(step, applyAtomic(step, command)));
     case 'group':
     case 'work':
       return version < groupsVersion
@@ -186,12 +191,14 @@ function applyDecoded(
         : withSweep((step) => applyToGroup(step, command, tokenAt(timeMs, offset)));
     default:
       return withSweep((step) => {
-        const reply = replyTo(step, command);
-        const addedBytes = isAccepted(reply) ? bytes.length : 0;
-        const applied = { reply, changed: step.changed, addedBytes };
+        const applied = appliedWith(step, replyTo(step, command));
         return isSweep ? { ...applied, isSweep } : applied;
       });
   }
+}
+
+function appliedWith({ changed, bytes }: Step, reply: Reply): Applied {
+  return { reply, changed, addedBytes: isAccepted(reply) ? bytes.length : 0 };
 }
 
 function applyPackCommand(
@@ -210,6 +217,7 @@ function applyPackCommand(
 
 function hasFirstAppend(command: AnyCommand): boolean {
   if (command.op === 'batch') return command.settings.some(({ isFirst }) => isFirst);
+  if (command.op === 'atomic') return command.items.some(({ expect }) => expect === null);
   return 'isFirst' in command;
 }
 

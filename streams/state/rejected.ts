@@ -53,6 +53,8 @@ export interface Reply<Stream = StreamRecord> {
   /** For a fork or a restored stream, the offset at its tail, which may have another id than the stream. */
   readonly forkOffset?: string | undefined;
   readonly producer?: ProducerReply | undefined;
+  /** For an `atomic` command, the offset after each append. */
+  readonly offsets?: readonly string[];
   /** For OFFSET_TRIMMED in a feed, the position that continues after the gap. */
   readonly position?: string;
   /** The command had no effect, and must be submitted again with a resolved position. */
@@ -71,7 +73,8 @@ export type StreamEnd = Pick<
 export type Written = Reply<StreamEnd> & { readonly code: Acceptance };
 
 /** Omits the other fields of the stream. Sessions store the result, so its fields and their order are a format. */
-export function briefOf({ code, stream, forkOffset, producer }: Written): Written {
+export function briefOf({ code, stream, forkOffset, producer, offsets }: Written): Written {
+  if (offsets !== undefined) return { code, offsets };
   if (stream === undefined) return { code, producer };
   const { id, contentType, tail, isClosed, error, sequence, usedMs, tailCheck } = stream;
   const end = { id, contentType, tail, isClosed, error, sequence, usedMs, tailCheck } as StreamEnd;

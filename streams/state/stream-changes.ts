@@ -167,11 +167,23 @@ function leaseUntil(
 
 function appendFirst(step: Step, command: AppendCommand, found: StreamRecord | undefined): Reply {
   const { path, contentType, closes: isClosed, sequence } = command;
-  if (found?.isGone === false) {
-    const message = 'the stream already exists; read it, and pass its nextOffset as expect';
-    throw new Rejected('CONDITION_FAILED', message, { stream: found });
-  }
+  checkFree(found);
   return create(step, { op: 'create', path, contentType, isClosed }, sequence);
+}
+
+/** Throws unless a first append can create a stream in place of `found`. */
+export function checkFree(found: StreamRecord | undefined): void {
+  if (found === undefined) return;
+  if (found.isGone) throw heldByForks();
+  const message = 'the stream already exists; read it, and pass its nextOffset as expect';
+  throw new Rejected('CONDITION_FAILED', message, { stream: found });
+}
+
+function heldByForks(): Rejected {
+  return new Rejected(
+    'STREAM_CONFLICT',
+    'the path belongs to a deleted stream that still has forks; delete them or use another path',
+  );
 }
 
 function create(step: Step, command: CreateCommand, sequence?: string): Reply {
@@ -268,12 +280,7 @@ function createAgain(
   command: CreateCommand,
   isLimitsVersion: boolean,
 ): Reply {
-  if (stream.isGone) {
-    throw new Rejected(
-      'STREAM_CONFLICT',
-      'the path belongs to a deleted stream that still has forks; delete them or use another path',
-    );
-  }
+  if (stream.isGone) throw heldByForks();
   const { contentType, anchor, skip = 0 } = command;
   const { wish } = stream;
   const isInherited = contentType === undefined && command.source !== undefined;
@@ -296,6 +303,12 @@ function createAgain(
 
 function isSameType(one: string, other: string): boolean {
   return one === other || mediaType(one) === mediaType(other);
+}
+
+export function checkType(given: string, actual: string, stream?: StreamRecord): void {
+  if (isSameType(given, actual)) return;
+  const message = `content type ${given} does not match the stream's ${actual}`;
+  throw new Rejected('STREAM_CONFLICT', message, { stream });
 }
 
 interface Source {
@@ -355,13 +368,7 @@ function append(step: Step, command: AppendCommand, stream: StreamRecord): Reply
   if (stream.isClosed && (closes || bytes.length > 0 || leaseMs !== undefined)) {
     return appendToClosed(store, stream, command, bytes);
   }
-  if (bytes.length > 0 && !isSameType(contentType, stream.contentType)) {
-    throw new Rejected(
-      'STREAM_CONFLICT',
-      `content type ${contentType} does not match the stream's ${stream.contentType}`,
-      { stream },
-    );
-  }
+  if (bytes.length > 0) checkType(contentType, stream.contentType, stream);
   checkEnd(stream, ifMatch);
   if (producer !== undefined && isRepeated(store, stream, producer, timeMs)) {
     return repeated(store, stream, producer);
@@ -418,10 +425,18 @@ function appendToClosed(
   if (isRepetition) return repeated(store, stream, producer);
   if (closes && bytes.length === 0 && (producer ?? leaseMs) === undefined)
     return { code: 'DONE', stream };
+  throw closedRejection(stream);
+}
+
+export function closedRejection(stream: StreamRecord): Rejected {
   const reason = stream.error === undefined ? '' : ` (${stream.error})`;
-  throw new Rejected('STREAM_CLOSED', `the stream is closed${reason} and accepts no more appends`, {
-    stream,
-  });
+  return new Rejected(
+    'STREAM_CLOSED',
+    `the stream is closed${reason} and accepts no more appends`,
+    {
+      stream,
+    },
+  );
 }
 
 function repeated(store: KeyValues, stream: StreamRecord, { id, epoch }: ProducerRequest): Reply {

@@ -133,6 +133,21 @@ export interface BatchCommand {
   ])[];
 }
 
+export interface AtomicItem {
+  readonly path: string;
+  readonly length: number;
+  /** Absent in a request, the gateway fills in that of the stream. */
+  readonly contentType?: string | undefined;
+  /** The offset at which the stream must end, or null to create it. */
+  readonly expect?: string | null | undefined;
+}
+
+/** Machine version 8: appends that succeed or fail together. The payload is their data, in order. */
+export interface AtomicCommand {
+  readonly op: 'atomic';
+  readonly items: readonly AtomicItem[];
+}
+
 export interface ConsumerCommand {
   readonly op: 'consumer';
   readonly path: string;
@@ -218,6 +233,7 @@ export type AnyCommand = Ticketed &
   (
     | StreamCommand
     | BatchCommand
+    | AtomicCommand
     | GroupCommand
     | WorkCommand
     | PackCommand

@@ -22,6 +22,12 @@ export function isLimit(name: keyof typeof limitsMax, value: unknown): boolean {
 /** An append must fit into one entry of the log. */
 export const appendBytesMax = 15 * 2 ** 20;
 
+/** The most appends in one `appendAll`. Their paths and content types fit into the rest of an entry. */
+export const atomicAppendsMax = 256;
+
+/** The longest stream that `load` and `update` hold in memory. */
+export const loadBytesMax = 64 * 2 ** 20;
+
 /** The most appends that one read from the end can ask for. */
 export const lastMax = 100_000;
 

@@ -316,6 +316,8 @@ export const areas: readonly Area[] = [
     mutations: streamMutations,
     isCore: false,
     tests: [
+      'streams/aggregates.test.js',
+      'streams/append-all.test.js',
       'streams/shards.test.js',
       'streams/reducers.test.js',
       'streams/sessions.test.js',

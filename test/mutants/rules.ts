@@ -133,6 +133,8 @@ export const rules = {
   'a lease measures silence': 'time without a leader does not count against it',
   'every tick runs once': 'across daylight saving, and whichever instances run side by side',
   'appends fail separately': 'also when they share a command',
+  'appendAll is atomic': 'all of its appends take effect, once, or none does',
+  'a decision sees the whole stream': 'from its first message to the one before the new ones',
   'trims preserve reduced state': 'or are refused, whichever reducers a gateway has',
   'calls store what they were given': 'in the stream that they began with, or reject it',
   'no condition is ignored': 'a call or request enforces it, or refuses it',

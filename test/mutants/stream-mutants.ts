@@ -7,6 +7,8 @@ const reducers = 'trims preserve reduced state';
 const pages = 'pages from the end are exact';
 const feeds = 'a feed has each append once';
 const restores = 'a restore makes no reader skip';
+const together = 'appendAll is atomic';
+const decisions = 'a decision sees the whole stream';
 
 export const streamMutations: readonly Mutation[] = [
   breaks(feeds, 'feed-keeps-deleted', 'returns the appends of a deleted stream', [
@@ -33,6 +35,26 @@ export const streamMutations: readonly Mutation[] = [
     'return one.command - other.command;',
     'return 0;',
     'byPlace',
+  ]),
+  breaks(together, 'append-all-keeps-prefix', 'makes the appends before the one that fails', [
+    'forItem(index, append.item.path, () => checkItem(step, append, targets));',
+    '{ try { forItem(index, append.item.path, () => checkItem(step, append, targets)); } catch (error) { appends.slice(0, index).forEach((each, i) => appendItem(step, each, i)); throw error; } }',
+    'applyAtomic',
+  ]),
+  breaks(together, 'append-all-before-expiry', 'checks a stream that has expired', [
+    'expireStream(step, path, step.timeMs)',
+    'false',
+    'applyAtomic',
+  ]),
+  breaks(decisions, 'decision-unconditional', 'appends a decision on outdated messages', [
+    '{ ifMatch: expect }',
+    '{}',
+    'appendAt',
+  ]),
+  breaks(decisions, 'load-without-beginning', 'returns the rest of a trimmed stream', [
+    'start > 0',
+    'false',
+    'checkLoadable',
   ]),
   breaks(restores, 'restore-unshifted', 'reuses the ids of lost commands', [
     'restoreShiftMin + (lineage % restoreShiftMin)',

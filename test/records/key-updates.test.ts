@@ -1,5 +1,6 @@
 /** `keys.update`, and the signals of `keys`, on a simulated cluster. */
-import { contentionMsMax, roundLengthMax } from '../../records/keys/key-updates.js';
+import { contentionMsMax } from '../../host/contention.js';
+import { roundLengthMax } from '../../records/keys/key-updates.js';
 import { simulated } from './simulated.js';
 
 const push =

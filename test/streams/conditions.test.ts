@@ -41,6 +41,7 @@ type Call = (subject: Subject, options: never) => unknown;
 
 const ofStreams: Record<string, Call> = {
   append: ({ path }, options) => streams.append(path, [3], options),
+  appendAll: ({ path }, options: object) => streams.appendAll([{ path, data: [3], ...options }]),
   pipe: ({ path }, options) => streams.pipe(path, [[3]], options),
   'an empty pipe': ({ path }, options: object) =>
     streams.pipe(path, [], { close: false, ...options }),
@@ -58,13 +59,16 @@ const ofOthers: Record<string, Call> = {
 
 /** For the calls whose types have no such parameter. */
 const loose = (owner: object) =>
-  owner as Record<'save' | 'remove', (...args: unknown[]) => unknown>;
+  owner as Record<'save' | 'remove' | 'appendAll', (...args: unknown[]) => unknown>;
 const nothing = (): void => {};
 const feed = await streams.feed('other/');
 
 const unconditional: Record<string, Call> = {
   create: ({ path }, options) => streams.create(`${path}/new`, options),
   fork: ({ path }, options) => streams.fork(path, `${path}/new`, options),
+  update: ({ path }, options) => streams.update(path, () => [3], options),
+  'appendAll as a whole': ({ path }, options) =>
+    loose(streams).appendAll([{ path, data: [3] }], options),
   'consumer.save': ({ path }, options) => loose(streams.consumer(path, 'c')).save('end', options),
   'consumer.remove': ({ path }, options) => loose(streams.consumer(path, 'c')).remove(options),
   'feed.remove': (_, options) => loose(feed).remove(options),
@@ -111,7 +115,7 @@ t.test('a call refuses an undefined, misspelt or misplaced condition', async (t)
 t.test('a change of a stream enforces expect', async (t) => {
   for (const [name, call] of Object.entries(ofStreams))
     for (const kind of ['open', 'fork', 'closed']) {
-      if (kind === 'closed' && (name === 'append' || name === 'pipe')) continue;
+      if (kind === 'closed' && ['append', 'appendAll', 'pipe'].includes(name)) continue;
       let given = await subject();
       if (kind === 'closed') await streams.closeStream(given.path);
       if (kind === 'fork') {

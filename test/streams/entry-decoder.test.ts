@@ -30,6 +30,10 @@ t.test('what streams and machines write is described', async (t) => {
   const { nextOffset } = await streams.append('orders', [{ item: 'tea' }, 2], { producer });
   await streams.consumer('orders', 'billing').save(nextOffset);
   await Promise.all([3, 4, 5].map((value) => streams.append('orders', [value])));
+  await streams.appendAll([
+    { path: 'orders', data: [6] },
+    { path: 'new', data: [7], expect: null },
+  ]);
   await streams.create('blob');
   await streams.append('blob', Buffer.alloc(2048), { close: true });
   await streams.delete('blob');
@@ -55,6 +59,8 @@ t.test('what streams and machines write is described', async (t) => {
       '[streams: append orders] [3]',
       '[streams: append orders] [4]',
       '[streams: append orders] [5]',
+      '[streams: append orders atomic=1/2] [6]',
+      '[streams: append new expect=null atomic=2/2] [7]',
       '[streams: create blob]',
       '[streams: append blob close=true] (binary, 2 KiB)',
       '[streams: delete blob]',

@@ -125,6 +125,18 @@ t.test('on a full disk, streams refuse whatever enlarges them, and nothing else'
     await cluster.sleep(100);
 
     await t.rejects(streams.create('new'), noSpace, 'a stream');
+    const appends = ['s', 'new'].map((path) => ({
+      path,
+      data: Buffer.alloc(1),
+      ...(path === 'new' && { expect: null }),
+    }));
+    await t.rejects(streams.appendAll(appends), noSpace, 'several appends');
+    await t.rejects(
+      streams.update('new', () => [1]),
+      noSpace,
+      'an update',
+    );
+    t.same(await streams.load('new'), { messages: [], nextOffset: null });
     await t.rejects(streams.fork('s', 'fork'), noSpace, 'a fork');
     await t.rejects(streams.consumer('s', 'new').save('-1'), noSpace, 'a consumer');
     await t.rejects(consume('new'), noSpace, 'a group');
