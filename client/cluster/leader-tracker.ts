@@ -51,9 +51,13 @@ export class LeaderTracker {
     this.#logger.warn({ term: this.leader.term }, 'the cluster has no leader');
   }
 
-  /** A node that was cut off during its campaign has a later term than the leader, and must not hide it. */
+  /**
+   * A later term must not hide a node that leads, unless the known leader claims to lead too. Such a term comes from a node
+   * that was cut off during its campaign, or from before all nodes were reverted to copies.
+   */
   noteStatus({ role, leader: change }: NodeStatus, leaderStatus: NodeStatus | undefined): void {
-    if (this.leader.id === undefined && role === 'leader') this.forget();
+    const isOther = this.leader.id !== change.leader?.id;
+    if (role === 'leader' && isOther && leaderStatus?.role !== 'leader') this.forget();
     if (change.leader !== undefined || leaderStatus?.role !== 'leader') this.note(change);
     if (this.#expectsLeader) return;
     const nowMs = this.#clock.monotonicMs();

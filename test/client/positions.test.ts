@@ -232,6 +232,21 @@ for (const [name, text] of Object.entries(rewrites))
         );
     });
 
+t.test('a running client finds the leader after a revert has lowered the terms', async (t) => {
+  const site = await EventSite.start(t, { size: 3 });
+  const { cluster } = site;
+  const revert = await copyAll(cluster);
+  for (let round = 0; round < 4; round += 1) {
+    for (let election = 0; election < 2; election += 1) {
+      await copyAll(cluster);
+      await site.append('lost');
+    }
+    await revert();
+    await site.append('anew');
+    t.same(await site.texts(), ['anew']);
+  }
+});
+
 t.test('a position resumes in the archive', async (t) => {
   const site = await ArchivedCluster.start(evicting);
   const { position } = await site.run(site.client.append('first', { key: 'first' }));
