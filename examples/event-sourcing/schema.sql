@@ -1,4 +1,4 @@
--- Replicas that start together create the tables one after the other.
+-- Replicas that start together create the table one after the other.
 SELECT pg_advisory_xact_lock(hashtext('orders'));
 
 CREATE TABLE IF NOT EXISTS orders (
@@ -8,7 +8,3 @@ CREATE TABLE IF NOT EXISTS orders (
   changed timestamptz NOT NULL,
   placed_offset text NOT NULL UNIQUE
 );
-
-CREATE TABLE IF NOT EXISTS projections (name text PRIMARY KEY, position text NOT NULL);
-
-INSERT INTO projections VALUES ('orders', 'start') ON CONFLICT DO NOTHING;

@@ -143,6 +143,9 @@ export const uses: Readonly<Record<string, Recipe['use']>> = {
   'log.md: projection.mjs': excluded(
     'needs PostgreSQL; third-party/libraries/event-log.slow.ts runs it',
   ),
+  'log.md: sqlite-projection.mjs': excluded(
+    'needs better-sqlite3; third-party/libraries/better-sqlite3.slow.ts runs it',
+  ),
   'tutorial.md: notes.mjs': { kind: 'script', output: 'hello\n' },
   'tutorial.md: app.mjs': page(/^200 please log in\n$/),
   'tutorial.md: worker.mjs': excluded(
