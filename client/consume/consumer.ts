@@ -39,7 +39,7 @@ import { Progress } from './progress.js';
 import { renew } from './renewals.js';
 import { deliver } from './retries.js';
 import { consumersOf, handlerWaitMsDefault } from './running-consumers.js';
-import type { Attempt, LeaseReply, Place, Source, SourceEnd } from './source.js';
+import type { Attempt, LeaseReply, KnownCursor, Place, Source } from './source.js';
 import { Tenure } from './tenure.js';
 
 const defaults = { leaseMs: 10_000, backoffMs: 1000, closeTimeoutMs: handlerWaitMsDefault };
@@ -71,9 +71,6 @@ export interface CommandParts<Delivery> {
   readonly onStart: () => void;
   readonly joinGroup?: JoinGroup<Delivery>;
 }
-
-/** The cursor as it was last seen, and the end of the entries at the start. */
-type Known<At extends Place> = SourceEnd<At> & { readonly offset: At };
 
 export interface ConsumerParts<At extends Place, Delivery extends Attempt> {
   readonly source: Source<At, Delivery>;
@@ -135,7 +132,7 @@ export class Consumer<At extends Place, Delivery extends Attempt> implements Log
     // A worker that took the cursor during a shutdown would be cut off within an entry.
     if (consumers.isShuttingDown && !this.isAwaited) return this.#end();
     consumers.add(this);
-    let known: Known<At>;
+    let known: KnownCursor<At>;
     try {
       known = await this.#place();
     } catch (error) {
@@ -197,7 +194,7 @@ export class Consumer<At extends Place, Delivery extends Attempt> implements Log
     this.#ended.resolve();
   }
 
-  async #place(): Promise<Known<At>> {
+  async #place(): Promise<KnownCursor<At>> {
     const { from, since, last } = this.#parts.options;
     const { signal } = this.#running;
     if (from === 'end' || (since ?? last) !== undefined) await this.#saved?.fixStart(signal);
@@ -205,7 +202,7 @@ export class Consumer<At extends Place, Delivery extends Attempt> implements Log
   }
 
   /** Runs as a worker. Never rejects. */
-  async #work(known: Known<At>): Promise<void> {
+  async #work(known: KnownCursor<At>): Promise<void> {
     await this.#run(known).catch((error: unknown) => {
       // The deletion of a log closes its client, which the application has not asked for.
       if (error !== this.#running.reason || asLogLogError(error).code === 'UNKNOWN_LOG')
@@ -219,7 +216,7 @@ export class Consumer<At extends Place, Delivery extends Attempt> implements Log
   }
 
   /** Resolves when the consumer has caught up, and rejects with the reason of any other end. */
-  async #run(start: Known<At>): Promise<void> {
+  async #run(start: KnownCursor<At>): Promise<void> {
     try {
       for (let known = start; ;) {
         const tenure = await this.#acquire(known);
@@ -235,13 +232,14 @@ export class Consumer<At extends Place, Delivery extends Attempt> implements Log
   }
 
   /** Returns undefined if the cursor has reached the end for which a caller waits. */
-  async #acquire(start: Known<At>): Promise<Tenure<At> | undefined> {
+  async #acquire(start: KnownCursor<At>): Promise<Tenure<At> | undefined> {
     const { signal } = this.#running;
     const { command, options } = this.#parts;
     const isDone = async (offset: At): Promise<boolean> =>
       options.follow === false && (await this.#progress.hasReached(offset, start, signal));
     // A script that finds nothing to do writes nothing. A command is refused even then.
-    if (command === undefined && (await isDone(start.offset))) return undefined;
+    const isSettled = start.offset >= start.end && start.hasFailure !== true;
+    if (command === undefined && isSettled && (await isDone(start.offset))) return undefined;
     let known = start;
     for (let waitMs = 0; ; waitMs = this.isAwaited ? slowCheckMs : idleCheckMs) {
       const reply = await this.#tryToAcquire(waitMs);

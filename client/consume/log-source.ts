@@ -21,6 +21,7 @@ import type { Placement } from './new-cursor.js';
 import { ensureCursor, locate, recreateCursor } from './new-cursor.js';
 import type {
   HoldRequest,
+  KnownCursor,
   LeaseReply,
   Mark,
   PageReader,
@@ -53,7 +54,7 @@ export class LogSource implements Source<number, LogDelivery> {
     return { cluster: this.owner, bounds: this.#bounds, signal };
   }
 
-  async ensureCursor(signal: AbortSignal): Promise<SourceEnd<number> & { offset: number }> {
+  async ensureCursor(signal: AbortSignal): Promise<KnownCursor<number>> {
     const context = this.#contextFor(signal);
     const { offset, known } = await ensureCursor(context, this.cursor.name, this.#placement);
     return { offset, end: known.dataEnd, lineage: known.lineage };

@@ -73,6 +73,13 @@ export interface SourceEnd<At extends Place> {
   readonly lineage: number;
 }
 
+/** A cursor as it was last seen, and the end of the entries when its consumer started. */
+export interface KnownCursor<At extends Place> extends SourceEnd<At> {
+  readonly offset: At;
+  /** Whether a failure is stored with the cursor, which only a holder removes. */
+  readonly hasFailure?: boolean;
+}
+
 /** Every call is repeated through outages until its signal is aborted. */
 export interface Source<At extends Place, Delivery extends Attempt> {
   readonly environment: Environment;
@@ -84,7 +91,7 @@ export interface Source<At extends Place, Delivery extends Attempt> {
   /** Names the source in a checkpoint. It omits the cluster, so that another cluster finds the position, and rejects it. */
   readonly key: string;
   /** Creates the cursor where the consumer's options say, unless it exists. */
-  ensureCursor(signal: AbortSignal): Promise<SourceEnd<At> & { readonly offset: At }>;
+  ensureCursor(signal: AbortSignal): Promise<KnownCursor<At>>;
   /** Creates a cursor that a restore has lost. Its consumer had reached `offset`. */
   recreateCursor(offset: At, signal: AbortSignal): Promise<void>;
   /** Undefined if it does not exist. */

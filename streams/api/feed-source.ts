@@ -4,6 +4,7 @@ import type { NamedCursor } from '../../client/consume/cursor-commands.js';
 import { cursorTitle, missedAppends } from '../../client/consume/cursor-commands.js';
 import type {
   HoldRequest,
+  KnownCursor,
   LeaseReply,
   Mark,
   PageReader,
@@ -52,11 +53,11 @@ export class FeedSource implements Source<string, FeedDelivery> {
     this.#placement = placement;
   }
 
-  async ensureCursor(signal: AbortSignal): Promise<SourceEnd<string> & { offset: string }> {
+  async ensureCursor(signal: AbortSignal): Promise<KnownCursor<string>> {
     const end = await this.end(signal);
     for (;;) {
-      const offset = await this.readCursor(signal);
-      if (offset !== undefined) return { ...end, offset };
+      const { position: offset, failure } = (await this.#state(signal)).state?.cursor ?? {};
+      if (offset !== undefined) return { ...end, offset, hasFailure: failure !== undefined };
       const { from: position } = await this.#locate(this.#placement, signal);
       const start = { position, skipsTrimmed: skipsTrimmed(this.#placement) };
       await this.change({ action: 'create', ...start }, signal);
