@@ -362,12 +362,12 @@ async function continueRead<Result>(
   while (gateway.readPause !== undefined) await gateway.readPause;
   return gateway.read(path, (data, stream) => {
     if (continues(stream)) {
-      if (!hasOffset(data, stream, seen)) throw lostOffset(seen);
+      if (!hasOffset(data, stream, seen)) throw lostOffset(stream, seen);
       if (stream.start <= from || isAtStart === true) return attempt(data, stream);
       if (hasLimits(stream)) throw trimmed(stream, seen);
     } else {
       const isKnown = isOffsetOf(stream, offsetToken({ id }, { position: tail }));
-      if (isKnown || isLost(data, stream, id, isKnown)) throw lostOffset(seen);
+      if (isKnown || isLost(data, stream, id, isKnown)) throw lostOffset(stream, seen);
     }
     throw new Rejected(
       'OFFSET_TRIMMED',

@@ -86,7 +86,7 @@ export function pointOf(store: StreamData, stream: StreamRecord, token: string):
   const point = namedPoint(store, stream, token);
   const { position, check } = point;
   if (position < stream.start) throw trimmed(stream, token);
-  if (check !== checkAt(store, stream, position)) throw lostOffset(token);
+  if (check !== checkAt(store, stream, position)) throw lostOffset(stream, token);
   if (isJson(stream.contentType) && !isBetweenAppends(store, stream, position)) {
     throw new Rejected(
       'INVALID_ARGUMENT',
@@ -116,15 +116,10 @@ function namedPoint(store: StreamData, stream: StreamRecord, token: string): Poi
   if (id === 0 && position === 0 && check === undefined) return startOf(stream);
   const end = lastPositionWith(partsOf(store, stream), id);
   if (end !== undefined && position <= end) return { position, check };
-  if (end === undefined && isOfAnotherLog(stream, check)) {
-    throw new Rejected(
-      'WRONG_CLUSTER',
-      `offset ${token} belongs to another cluster, or to a stream in another shard; check the path, and the addresses or data directory`,
-    );
-  }
+  if (isOfAnotherLog(stream, check)) throw lostOffset(stream, token);
   // Only the stream itself can have issued such an offset, so it has become shorter.
   const wasIssued = check !== undefined && isOffsetOf(stream, token);
-  if (wasIssued || isLost(store, stream, id, end !== undefined)) throw lostOffset(token);
+  if (wasIssued || isLost(store, stream, id, end !== undefined)) throw lostOffset(stream, token);
   if (end !== undefined)
     throw new Rejected('INVALID_ARGUMENT', `offset ${token} is beyond the end of the stream`);
   throw id < stream.id
@@ -161,7 +156,14 @@ export function isLost(
   return shiftOf(lineages, id) === undefined || (id > stream.id && restoredId(lineages) > 0);
 }
 
-export function lostOffset(token: string): Rejected {
+/** For an offset that the stream does not have. Two clusters can have streams with the same id and length. */
+export function lostOffset(stream: StreamRecord, token: string): Rejected {
+  if (isOfAnotherLog(stream, parseOffset(token)?.check)) {
+    return new Rejected(
+      'WRONG_CLUSTER',
+      `offset ${token} belongs to another cluster, or to a stream in another shard; check the path, and the addresses or data directory`,
+    );
+  }
   return new Rejected(
     'HISTORY_CHANGED',
     `offset ${token} belongs to data that the stream no longer has, because the cluster was restored, recovered or reverted to a copy; review what was derived from that data before reading again from -1`,

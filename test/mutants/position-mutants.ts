@@ -1,4 +1,4 @@
-/** Faults in the positions of the log. */
+/** Faults in the positions of the log, and in the offsets of streams. */
 import { breaks } from './mutation.js';
 import type { Mutation } from './mutation.js';
 
@@ -49,6 +49,16 @@ export const positionMutations: readonly Mutation[] = [
     'chain === undefined ? noProof : proofOf(chain)',
     'noProof',
     'HistoryProofs',
+  ]),
+  breaks(position, 'offset-unchecked', "does not compare the check of a stream's offset", [
+    'check !== checkAt(store, stream, position)',
+    'false',
+    'pointOf',
+  ]),
+  breaks(position, 'follower-unchecked', 'lets a live reader continue in another history', [
+    '!hasOffset(data, stream, seen)',
+    'false',
+    'continueRead',
   ]),
   breaks(position, 'position-of-whole-batch', 'skips the entries of calls that share a batch', [
     'this.#entriesEnd, this.#batch.proof',

@@ -4,22 +4,14 @@ import { verifyPage } from '../../../client/read/pages.js';
 import type { ReadOptions } from '../../../client/read/read-options.js';
 import type { Entry } from '../../../proto/entries.js';
 import { collect, textsOf } from '../../client/helpers.js';
-import type { Kind } from './kind.js';
+import type { Kind, Label } from './kind.js';
+import { each } from './kind.js';
 
 type Write<Saved> = Kind<Saved>['write'];
 
 interface NumberInLineage {
   readonly from: number;
   readonly lineage: number;
-}
-
-/** Appends each text alone, and saves what `save` returns for it. */
-function each<Saved>(save: (client: Client, text: string) => Promise<Saved>): Write<Saved> {
-  return async (client, texts) => {
-    const saved: Saved[] = [];
-    for (const text of texts) saved.push(await save(client, text));
-    return saved;
-  };
 }
 
 /** Appends the texts in pairs, so that half of the positions lie inside a batch. */
@@ -160,6 +152,18 @@ const cursor: Kind<string> = {
     return text;
   }),
   resume: consume,
+};
+
+/** A handler skips an entry whose `id` it has seen. */
+export const deliveryId: Label<string> = {
+  name: "a delivery's id",
+  async write(client, texts) {
+    await appendAndRead(client, texts);
+    const ids: string[] = [];
+    await client.consume('saver', { follow: false }, ({ id }) => ids.push(id));
+    return ids.slice(-texts.length);
+  },
+  supersedes: (later, earlier) => later !== earlier,
 };
 
 export const kindsOfLog: readonly Kind[] = [
