@@ -73,8 +73,13 @@ async function startWithoutPosition(
     return { from: found, mayBeginLater: true, lineage, known };
   }
   if (from === 'start') return { from: 0, mayBeginLater: true, lineage };
-  const offset = typeof from === 'number' ? from : (await bounds.readable(signal)).end;
-  return { from: offset, mayBeginLater: false, lineage };
+  if (typeof from === 'number') return { from, mayBeginLater: false, lineage };
+  const known = await bounds.readable(signal);
+  // Without the point, a follower that has received nothing yet would not notice a revert.
+  const point = options.follow
+    ? await searchIn(context, options, known).pointAt(known.end)
+    : undefined;
+  return { from: known.end, mayBeginLater: false, lineage, point };
 }
 
 export function searchIn(

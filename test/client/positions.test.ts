@@ -232,6 +232,23 @@ for (const [name, text] of Object.entries(rewrites))
         );
     });
 
+t.test("a follower from 'end' notices a revert before its first entry", async (t) => {
+  const site = await EventSite.start(t);
+  const { cluster } = site;
+  const revert = await copyAll(cluster);
+  await site.append('lost');
+  const reader = site.follow({ from: 'end' });
+  await site.pass(1000);
+  for (const { address } of cluster.nodes) cluster.clients.cut('reader', address);
+  await revert();
+  site.log = cluster.client('writer');
+  await site.append('anew');
+  await site.append('next');
+  cluster.clients.heal();
+  const result = await site.run(Promise.race([reader.ended, cluster.sleep(60_000)]));
+  t.match([result, reader.seen.length], [{ code: 'HISTORY_CHANGED' }, 0]);
+});
+
 t.test('a running client finds the leader after a revert has lowered the terms', async (t) => {
   const site = await EventSite.start(t, { size: 3 });
   const { cluster } = site;
