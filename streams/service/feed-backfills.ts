@@ -104,10 +104,11 @@ class Backfill {
     // An append can span chunks, so the next one may begin before the next chunk.
     for (let [from, next] = [source.position, source.position]; ;) {
       await this.#pauseIfDue();
-      const isDone = await parts.cold.read((data) => {
+      const isDone = await parts.cold.read((tiered) => {
         const stream = streamAt(store, path);
         if (stream?.id !== id || stream.isGone) return true;
-        const [chunk] = chunksBetween(data, id, Math.max(next, stream.start), stream.tail);
+        const hasMessages = isJson(stream.contentType);
+        const [chunk] = chunksBetween(tiered, id, Math.max(next, stream.start), stream.tail);
         for (const [index, end] of chunk?.ends.entries() ?? []) {
           const stamp = chunk && stampIn(chunk.stamps, index);
           if (stamp === undefined || end <= Math.max(from, stream.start)) continue;
@@ -115,9 +116,20 @@ class Backfill {
           source.place = Math.min(source.place, command);
           if (command >= this.#ceiling) return true;
           const length = end - Math.max(from, stream.start);
-          const where = { path, stream: id, offsetId: offsetIdAt(stream, end), end, length };
-          const content = { isJson: isJson(stream.contentType), data: undefined };
-          this.#add({ command, number: 1, timeMs, check, ...where, ...content });
+          const offsetId = offsetIdAt(stream, end);
+          this.#add({
+            command,
+            timeMs,
+            stream: id,
+            offsetId,
+            end,
+            length,
+            number: 1,
+            isJson: hasMessages,
+            check,
+            path,
+            data: undefined,
+          });
           from = end;
         }
         next = chunk?.end ?? Infinity;

@@ -5,7 +5,7 @@ import { LogLogError } from '../../proto/errors.js';
 import type { FeedSummary } from '../../proto/feed-summary.js';
 import { ColdData } from '../state/extents.js';
 import type { StoredEntry } from '../state/feed-entries.js';
-import { encodeEntries, headBytesWith } from '../state/feed-entries.js';
+import { encodeEntries, entryWith, headBytesWith } from '../state/feed-entries.js';
 import { lastTrimOf } from '../state/feed-gaps.js';
 import { feedStart, isAfter, readPosition } from '../state/feed-positions.js';
 import type { Visit } from '../state/feed-walks.js';
@@ -218,7 +218,10 @@ function readPage(view: FeedView, request: FeedPageRequest): FeedPage {
     if (entry !== undefined) {
       const bytes = runs.bytes + headBytesWith(entry.check) + entry.length;
       if (runs.bytes > 0 && bytes > pageBytesMax) return false;
-      if ('data' in entry) runs.addBytes(encodeEntries([{ ...entry, data: view.dataOf(entry) }]));
+      if ('data' in entry)
+        runs.addBytes(
+          encodeEntries([entryWith(entry, entry.length, entry.path, view.dataOf(entry))]),
+        );
       else runs.add(entry);
       left -= 1;
     }

@@ -5,7 +5,7 @@
 import type { KeyValues } from '../../machine/store/key-values.js';
 import { rawOf } from '../../machine/store/key-values.js';
 import type { NewEntry, StoredEntry } from './feed-entries.js';
-import { entriesIn, pathOf } from './feed-entries.js';
+import { entriesIn, entryWith, pathOf } from './feed-entries.js';
 import { addEntries, copiedBytesMax } from './feed-index.js';
 import type { Feed } from './feeds.js';
 import { feedChange, feedsIn, feedsKey, intactKey, memberKey } from './feeds.js';
@@ -48,5 +48,5 @@ function remainderOf(store: KeyValues, feed: Feed, entry: StoredEntry): NewEntry
   if (memberKey(store, feed, stream.id) === undefined) store.set(intactKey(feed, stream.id), from);
   const isCopied = end - from <= copiedBytesMax(store);
   const data = isCopied ? readBytes(rawOf(store), stream, from, end) : undefined;
-  return { ...entry, length: end - from, path, data };
+  return entryWith(entry, end - from, path, data);
 }

@@ -126,6 +126,17 @@ export function entriesIn(page: Buffer): StoredEntry[] {
   return entries;
 }
 
+/** The entry of the last `length` bytes of an append. A spread of the stored entry would take several times as long. */
+export function entryWith(
+  entry: EntryFields,
+  length: number,
+  path: string,
+  data: Buffer | undefined,
+): NewEntry {
+  const { command, timeMs, stream, offsetId, end, number, isJson, check } = entry;
+  return { command, timeMs, stream, offsetId, end, length, number, isJson, check, path, data };
+}
+
 export function pathOf({ page, at, check, dataAt }: StoredEntry): string {
   return page.toString('utf8', at + headBytesWith(check), dataAt);
 }

@@ -6,7 +6,7 @@ import type { KeyValues } from '../../machine/store/key-values.js';
 import type { StreamData } from './chunks.js';
 import { chunksBackward, chunksBetween } from './chunks.js';
 import type { NewEntry, StoredEntry } from './feed-entries.js';
-import { entriesIn, hasData, pathOf } from './feed-entries.js';
+import { entriesIn, entryWith, hasData, pathOf } from './feed-entries.js';
 import { mayBeCompacted } from './feed-gaps.js';
 import { entriesAfter, lastEntryOf, Members, pageAt, pageBefore, pageKey } from './feed-index.js';
 import type { EarlierPlace, IndexPlace, Place, TimedPlace } from './feed-positions.js';
@@ -57,8 +57,7 @@ export function* walkForward(walk: Walk, after: Place): Generator<ForwardVisit, 
       yield { place: entry, entry, isQuick: start === 0 };
       continue;
     }
-    const rest =
-      length > 0 ? { ...entry, length, path: pathOf(entry), data: undefined } : undefined;
+    const rest = length > 0 ? entryWith(entry, length, pathOf(entry), undefined) : undefined;
     yield { place: entry, entry: rest, trim: members.trimOf(entry), isQuick: false };
   }
 }
