@@ -211,7 +211,7 @@ groups:
 
       # Keep the threshold above the interval of consumers that run periodically.
       - alert: LogLogConsumerBehind
-        expr: max by (job, log, cursor) (loglog_cursor_oldest_wait_seconds) > 900
+        expr: max by (job, log, feed, cursor) (loglog_cursor_oldest_wait_seconds) > 900
         for: 5m
         labels:
           severity: warning
@@ -220,7 +220,8 @@ groups:
           description: >-
             Run `loglog cursors`. If the offset does not advance, `loglog cursors show NAME` prints
             the holder and the last error. Start the consumer if it has no holder, or run
-            `loglog cursors remove NAME` if it is no longer used. Add --log for a named log.
+            `loglog cursors remove NAME` if it is no longer used. Add --log for a named log, or
+            --feed for a feed.
 
       # Keep the threshold above the duration of the slowest handler or scheduled job.
       - alert: LogLogGroupBehind

@@ -55,6 +55,9 @@ export interface RelayHost {
 /** Replies with the JSON of `GroupSample[]`. It serves only its own node: it is not announced, and clients cannot call it. */
 export const groupSamplesService = 'group-samples';
 
+/** Like `groupSamplesService`, with the JSON of `FeedSummary[]`. */
+export const feedSamplesService = 'feed-samples';
+
 export type GroupFigures = Readonly<
   Record<
     | 'pending'

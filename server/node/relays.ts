@@ -12,7 +12,12 @@ import type {
   RelayReply,
   RelayRequest,
 } from '../../proto/relay.js';
-import { checkRelayed, groupSamplesService, handlerFailure } from '../../proto/relay.js';
+import {
+  checkRelayed,
+  feedSamplesService,
+  groupSamplesService,
+  handlerFailure,
+} from '../../proto/relay.js';
 import type { WaitForCapacity } from '../../proto/service.js';
 import { compareReleases, describedRelease, oldestRelease } from '../../proto/versions.js';
 
@@ -25,9 +30,12 @@ export const waitingReplyBytesMax = 64 * 2 ** 20;
 /** Smaller replies do not wait for memory. */
 const smallReplyBytesMax = 16 * 1024;
 
+/** They serve the metrics of their own node, and no client. */
+const localOnly: ReadonlySet<string> = new Set([groupSamplesService, feedSamplesService]);
+
 /** Every node has them, or they accompany a service that is announced. */
 const unannounced: ReadonlySet<string> = new Set([
-  groupSamplesService,
+  ...localOnly,
   jobSummaryService,
   ...Object.values(erasureServices),
 ]);
@@ -79,7 +87,7 @@ export class Relays implements RelayHost, LocalRelays {
     if (release !== undefined && release !== packageVersion) checkClientRelease(release);
     checkRelayed(payload, 'none');
     const handler = this.#handlers.get(service);
-    if (handler === undefined || service === groupSamplesService) {
+    if (handler === undefined || localOnly.has(service)) {
       const name = JSON.stringify(service.slice(0, 80));
       throw new LogLogError('UNAVAILABLE', `this node does not run the service ${name}`);
     }

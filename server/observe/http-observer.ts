@@ -14,6 +14,7 @@ import { allLogs } from '../../proto/logs.js';
 import { isMachineLog } from '../../proto/machine-log.js';
 import type { ConsoleHandler } from './console-routes.js';
 import { isConsoleRequest, routeUpgrades } from './console-routes.js';
+import { exportFeeds } from './feed-metrics.js';
 import { exportGroups } from './group-metrics.js';
 import { exportJobs } from './job-metrics.js';
 import type { ObservedService, Observer, ObserverOptions } from './observer.js';
@@ -101,6 +102,7 @@ export class HttpObserver implements Observer {
       Number(isPassed(readinessOf(await this.#status()))),
     );
     exportZones(this.metrics, service);
+    exportFeeds(this.metrics, service.relays, systemClock);
     exportGroups(this.metrics, service.relays, systemClock);
     exportJobs(this.metrics, service.relays, systemClock);
   }

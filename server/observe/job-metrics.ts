@@ -69,6 +69,6 @@ function labelledQueues(
 }
 
 /** The text format passes most control characters through. Doubling backslashes keeps different names apart. */
-function labelOf(name: string): string {
+export function labelOf(name: string): string {
   return printable(name.replaceAll('\\', '\\\\'));
 }

@@ -12,7 +12,7 @@ collectDefaultMetrics({ register: surroundings });
 export class PrometheusMetrics implements Metrics {
   /** Metrics of this node alone: an application may have others, and a registry of its own. */
   readonly #registry = new Registry();
-  /** Open replicas of named logs, oldest first. */
+  /** Open replicas of named logs, oldest first, and the feeds. */
   readonly #logs = new Set<PrometheusMetrics>();
   readonly #log: string | undefined;
 
@@ -26,6 +26,13 @@ export class PrometheusMetrics implements Metrics {
     const metrics = new PrometheusMetrics(name);
     this.#logs.add(metrics);
     return Object.assign(metrics, { close: () => void this.#logs.delete(metrics) });
+  }
+
+  /** For further series of metrics that the default log has too. It must be called at most once. */
+  forFeeds(): PrometheusMetrics {
+    const metrics = new PrometheusMetrics();
+    this.#logs.add(metrics);
+    return metrics;
   }
 
   get contentType(): string {

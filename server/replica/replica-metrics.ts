@@ -157,7 +157,11 @@ function exportSpace(metrics: Metrics, { usage }: Parts): void {
 function exportCursors(metrics: Metrics, { raft, store, cursorLags }: Parts): void {
   const gauge = (name: string, what: string, valueOf: (lag: CursorLag) => number): void =>
     metrics.gauge(
-      { name: `cursor_${name}`, help: `${what}, reported by the leader.`, label: 'cursor' },
+      {
+        name: `cursor_${name}`,
+        help: `${what}. For a log, the leader reports it.`,
+        label: 'cursor',
+      },
       async () => {
         if (raft.state.role.type !== 'leader') return new Map<string, number>();
         const furthestBehind = [...store.committed.cursors]
@@ -169,7 +173,7 @@ function exportCursors(metrics: Metrics, { raft, store, cursorLags }: Parts): vo
         return new Map(lags.map((lag) => [lag.name, valueOf(lag)]));
       },
     );
-  gauge('lag_bytes', 'Length of the log that a consumer has not read', (lag) => lag.lagBytes);
+  gauge('lag_bytes', 'Size of what a consumer has not read', (lag) => lag.lagBytes);
   gauge('oldest_wait_seconds', 'Age of the first unread entry', (lag) => lag.oldestWaitMs / 1000);
 }
 

@@ -17,6 +17,7 @@ import type { MachineLog } from '../../machine/machine.js';
 import { erasureServices } from '../../proto/erasure.js';
 import { LogLogError } from '../../proto/errors.js';
 import { machineLogName } from '../../proto/machine-log.js';
+import { feedSamplesService } from '../../proto/relay.js';
 import type { Place } from './append-lane.js';
 import { Forwarder } from '../routing/forwarder.js';
 import type { ShardSettings } from '../shards/hosted-shards.js';
@@ -140,6 +141,9 @@ export class StreamService {
     if (host.node !== undefined) this.#shards = new HostedShards(host, settings);
     this.#shards?.setLogs(this.router.routes.flatMap(({ logs }) => logs));
     host.serve(streamsService, relayHandler(this.#hosted));
+    host.serve(feedSamplesService, async () =>
+      Buffer.from(JSON.stringify((await this.perform('feeds', {})).feeds)),
+    );
     const findErasable = erasureHandler(async (log) => {
       // Only the replica of the reserved log knows which shards to open.
       const root = await this.#root?.gatewayIfUsed();

@@ -1,4 +1,4 @@
-/** The metrics of consumer groups on embedded nodes. test/manual/runbooks covers `loglog serve --streams`. */
+/** The metrics of consumer groups and feeds on embedded nodes. test/manual/runbooks covers `loglog serve --streams`. */
 import t from 'tap';
 import { Streams } from '../../../index.js';
 import { EmbeddedCluster, untilCommand } from '../../support/embedded-cluster.js';
@@ -16,9 +16,14 @@ for (const thread of sized([true], [true, false])) {
     await failOn(streams, 'billing', { prefix: 'orders/' }, ['orders/1', 'orders/2', 'orders/3']);
     await failOn(streams, 'emails', { prefix: 'emails/', onFailure: 'skip' }, ['emails/1']);
     await streams.delete('orders/3');
+    await (await streams.feed('emails/')).consume('late', { follow: false }, () => {});
+    await node.client().cursor('late').save(0);
     await streams.append('emails/1', 'waiting');
     let text = '';
-    await untilCommand('the series', async () => /^loglog_group/m.test((text = await scrape())));
+    await untilCommand(
+      'the series',
+      async () => /^loglog_group/m.test((text = await scrape())) && text.includes('{feed='),
+    );
     const values = (name: string): (number | undefined)[] =>
       ['billing', 'emails'].map((group) =>
         valuesOf(text, `loglog_group_${name}`).get(`{group="${group}"}`),
@@ -36,10 +41,15 @@ for (const thread of sized([true], [true, false])) {
     };
     for (const [name, both] of Object.entries(expected)) t.same(values(name), both, name);
     t.equal(values('oldest_wait_seconds')[0], 0, 'parked streams do not wait');
+    const lags = valuesOf(text, 'loglog_cursor_lag_bytes');
+    t.same([...lags.keys()], ['{cursor="late"}', '{feed="emails/",cursor="late"}']);
+    t.ok(lags.get('{feed="emails/",cursor="late"}'));
+    t.ok(valuesOf(text, 'loglog_cursor_oldest_wait_seconds').has('{feed="emails/",cursor="late"}'));
+    t.equal(text.match(/^# TYPE loglog_cursor_lag_bytes/gm)?.length, 1);
     await streams.close();
     await untilCommand(
       'the withdrawal of the series',
-      async () => !/^loglog_group/m.test(await scrape()),
+      async () => !/^loglog_group|{feed=/m.test(await scrape()),
     );
   });
 }

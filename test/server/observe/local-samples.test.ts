@@ -2,7 +2,7 @@
 import t from 'tap';
 import type { Deferred } from '../../../common/call-scope.js';
 import { deferred } from '../../../common/call-scope.js';
-import { groupSamplesService } from '../../../proto/relay.js';
+import { feedSamplesService, groupSamplesService } from '../../../proto/relay.js';
 import { Relays } from '../../../server/node/relays.js';
 import {
   LocalSamples,
@@ -49,11 +49,13 @@ t.test(
 t.test('the samples are not offered to clients', async (t) => {
   let announced: readonly string[] = [];
   const relays = new Relays((services) => (announced = services));
-  for (const service of ['streams', groupSamplesService])
+  for (const service of ['streams', groupSamplesService, feedSamplesService])
     relays.register(service, async () => reply('g'));
   t.same(announced, ['streams']);
-  const request = { service: groupSamplesService, appends: false, payload: Buffer.alloc(0) };
-  await t.rejects(relays.call({ log: undefined }, request, new AbortController().signal), {
-    code: 'UNAVAILABLE',
-  });
+  for (const service of [groupSamplesService, feedSamplesService]) {
+    const request = { service, appends: false, payload: Buffer.alloc(0) };
+    await t.rejects(relays.call({ log: undefined }, request, new AbortController().signal), {
+      code: 'UNAVAILABLE',
+    });
+  }
 });
