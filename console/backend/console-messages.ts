@@ -2,11 +2,11 @@
  * What the page and the server exchange over the WebSocket, as JSON. Both come from the same build, so this is not a
  * public interface. The page opens queries, and requests each further result when it has processed the previous one.
  */
-import type { Consumers } from '../../client/checks/consumer-rows.js';
+import type { ConsumerRow, Consumers } from '../../client/checks/consumer-rows.js';
 import type { DataKind } from '../../common/data-kind.js';
 import type { GroupLag } from '../../common/group-lag.js';
 import type { LogCondition, NodeRole, Retention } from '../../common/wording.js';
-import type { ConsumerFailure } from '../../proto/cursor-lease.js';
+import type { FeedSummary } from '../../proto/feed-summary.js';
 import type { QueueSummary } from '../../proto/job-summary.js';
 import type { SpaceStatus } from '../../proto/space.js';
 import type { FindingKind } from '../../client/checks/finding-kinds.js';
@@ -58,6 +58,11 @@ export interface Queries {
     input: { path: string; text: string } & StreamPlace;
     result: SearchProgress<StreamMatch, StreamPlace>;
   };
+  feeds: { input: object; result: readonly FeedSummary[] };
+  feed: { input: { prefix: string }; result: FeedSummary };
+  /** The newest appends, oldest first. */
+  feedEvents: { input: { prefix: string }; result: FeedEvents };
+  feedEvent: { input: { prefix: string; position: string; at: number }; result: FeedEventDetails };
   groups: { input: object; result: GroupList };
   group: { input: { name: string }; result: GroupDetails };
   queues: { input: ListPosition; result: ListPage<QueueSummary> };
@@ -176,7 +181,7 @@ export interface FindingGroup extends FindingKind {
   readonly count: number;
 }
 
-export interface CursorRow {
+export interface CursorRow extends Pick<ConsumerRow, 'firstOffset' | 'failure' | 'hasCheckpoint'> {
   readonly name: string;
   readonly offset: number | string;
   readonly lagBytes: number;
@@ -184,8 +189,20 @@ export interface CursorRow {
   readonly oldestWaitMs?: number;
   /** Data that the consumer had not read was removed. */
   readonly hasMissed: boolean;
-  readonly failure?: ConsumerFailure<number | string> | undefined;
 }
+
+export interface FeedEventRow extends Pick<EntryRow, 'timeMs' | 'bytes' | 'kind' | 'preview'> {
+  readonly path: string;
+  readonly position: string;
+}
+
+export interface FeedEvents {
+  readonly events: readonly FeedEventRow[];
+  /** The data that was read for this result. */
+  readonly scannedBytes: number;
+}
+
+export type FeedEventDetails = Slice & Pick<FeedEventRow, 'path' | 'timeMs' | 'kind'>;
 
 export interface Position {
   readonly from?: number | undefined;

@@ -12,6 +12,9 @@ import { ClusterSurvey } from './cluster-overview.js';
 import type { InputOf, Overview, QueryName, ResultOf } from './console-messages.js';
 import { overdueMs, rowsMax } from './console-messages.js';
 import { consumersIn, logNamesOf } from '../../client/checks/consumer-lags.js';
+import { joinedConsumers } from '../../client/checks/consumer-rows.js';
+import { feedConsumersIn } from '../../streams/checks/feed-checks.js';
+import { FeedBrowser } from './feed-browser.js';
 import { GroupBrowser } from './group-browser.js';
 import { LogBrowser } from './log-browser.js';
 import { RecordBrowser } from './record-browser.js';
@@ -69,6 +72,10 @@ const inputTypes: {
   streamData: [{ path: text, from: text, at: offset, isBefore: flag }, ['path', 'from', 'at']],
   streamTail: [{ path: text }, ['path']],
   streamSearch: [{ path: text, text, from: text, at: offset }, ['path', 'text', 'from', 'at']],
+  feeds: [{}, []],
+  feed: [{ prefix: text }, ['prefix']],
+  feedEvents: [{ prefix: text }, ['prefix']],
+  feedEvent: [{ prefix: text, position: text, at: offset }, ['prefix', 'position', 'at']],
   groups: [{}, []],
   group: [{ name: text }, ['name']],
   queues: [{ prefix: text, after: text }, ['prefix']],
@@ -86,6 +93,7 @@ export function queriesOn(sources: Sources, inspector: Inspector): OpenQuery {
     ...logQueries(sources),
     ...consumerQueries(sources),
     ...streamQueries(sources),
+    ...feedQueries(sources),
     ...groupQueries(sources),
     ...recordQueries(new RecordBrowser(inspector)),
   };
@@ -102,15 +110,20 @@ export function queriesOn(sources: Sources, inspector: Inspector): OpenQuery {
   };
 }
 
-function consumerQueries({ client }: Sources): QueryTable<'consumers'> {
+function consumerQueries(sources: Sources): QueryTable<'consumers'> {
+  const { client } = sources;
   const list = async (principal: Principal): Promise<ResultOf<'consumers'>> => {
     const { rules } = principal.demand('status');
     const logs = [null, ...(await logNamesOf(client, consumersTimeoutMs))].filter(
       (log) =>
         rules.rights.has('read') && coversLog(rules, 'read', permissionName(log ?? defaultLog)),
     );
-    const { rows, unchecked } = await consumersIn(client, logs, consumersTimeoutMs);
-    return { rows: rows.slice(0, rowsMax), count: rows.length, unchecked };
+    const parts = [consumersIn(client, logs, consumersTimeoutMs)];
+    // Feeds belong to the default log.
+    if (logs.includes(null))
+      parts.push(feedConsumersIn(client, consumersTimeoutMs, sources.streams?.()));
+    const { rows, ...missing } = joinedConsumers(...(await Promise.all(parts)));
+    return { ...missing, rows: rows.slice(0, rowsMax), count: rows.length };
   };
   return {
     consumers: (_input, principal) => ({
@@ -206,6 +219,33 @@ function streamQueries(sources: Sources): QueryTable<QueryName & `stream${string
       isReader: true,
       isMetered: true,
       scannedBytes: ({ scannedBytes }) => scannedBytes,
+    }),
+  };
+}
+
+/** Feeds have no HTTP interface, so a client that is restricted to stream prefixes sees none. */
+function feedQueries(sources: Sources): QueryTable<QueryName & `feed${string}`> {
+  const onFeeds = <Result>(
+    principal: Principal,
+    read: (browser: FeedBrowser, signal: AbortSignal) => Results<Result>,
+  ): Query<Result> => ({
+    authorize: () => principal.demand('read', 'read', defaultLog),
+    results: (signal) => read(new FeedBrowser(streamsOf(sources), signal), signal),
+  });
+  return {
+    feeds: (_input, principal) =>
+      onFeeds(principal, (browser, signal) => polled(() => browser.list(), signal)),
+    feed: ({ prefix }, principal) =>
+      onFeeds(principal, (browser, signal) => polled(() => browser.details(prefix), signal)),
+    feedEvents: ({ prefix }, principal) => ({
+      ...onFeeds(principal, (browser, signal) => polled(() => browser.newest(prefix), signal)),
+      isReader: true,
+      isMetered: true,
+      scannedBytes: ({ scannedBytes }) => scannedBytes,
+    }),
+    feedEvent: ({ prefix, position, at }, principal) => ({
+      ...onFeeds(principal, (browser) => single(() => browser.event(prefix, position, at))),
+      isMetered: true,
     }),
   };
 }

@@ -10,7 +10,7 @@ import { recordsMachine, rowsMax, sliceBytesMax } from './console-messages.js';
 import { previewOf, sliceOf } from './data-slices.js';
 import type { TextFinder } from './text-finder.js';
 
-const previewBytesMax = 192;
+export const previewBytesMax = 192;
 
 export interface ShownEntry extends Pick<Entry, 'offset' | 'time' | 'data'> {
   /** Whether its log holds state machines. */

@@ -69,8 +69,14 @@ export class LogBrowser {
     ]);
     const byName = new Map(consumers.map((each) => [each.name, each]));
     return cursors.map((cursor) => {
-      const { firstOffset, failure } = byName.get(cursor.name) ?? {};
-      return { ...cursor, hasMissed: firstOffset !== undefined, failure };
+      const { firstOffset, failure, hasCheckpoint } = byName.get(cursor.name) ?? {};
+      return {
+        ...cursor,
+        hasMissed: firstOffset !== undefined,
+        ...(firstOffset !== undefined && { firstOffset }),
+        ...(failure && { failure }),
+        ...(hasCheckpoint && { hasCheckpoint }),
+      };
     });
   }
 

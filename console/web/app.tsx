@@ -5,6 +5,7 @@ import { useEffect, useState } from 'preact/hooks';
 import type { FindingGroup, Welcome } from '../backend/console-messages.js';
 import { ClusterPage } from './cluster-page.js';
 import { EntriesPage } from './entries-page.js';
+import { FeedInspector } from './feed-page.js';
 import { GroupInspector, GroupsPage } from './groups-page.js';
 import { JobInspector } from './job-page.js';
 import { KeyInspector, KeysPage } from './keys-page.js';
@@ -32,6 +33,11 @@ const sections = {
   keys: 'Keys',
   locks: 'Locks',
 };
+
+const parentViews = new Map([
+  ['job', 'queue'],
+  ['feed', 'stream'],
+]);
 
 function App({ state }: { state: LinkState }): VNode {
   const { phase, welcome, reason } = state;
@@ -102,7 +108,7 @@ function Shell({ state, welcome }: { state: LinkState; welcome: Welcome }): VNod
                 <a
                   key={name}
                   href={linkTo(name)}
-                  aria-current={name.startsWith(view === 'job' ? 'queue' : view)}
+                  aria-current={name.startsWith(parentViews.get(view) ?? view)}
                   aria-keyshortcuts={String(index + 1)}
                 >
                   {title}
@@ -180,6 +186,8 @@ function View(props: Address & { history: Loading<RateHistory>; welcome: Welcome
       return <StreamsPage parameters={parameters} permitted={welcome.streamPrefixes ?? []} />;
     case 'stream':
       return <StreamInspector key={parameters['path']} parameters={parameters} />;
+    case 'feed':
+      return <FeedInspector key={parameters['prefix']} parameters={parameters} />;
     case 'groups':
       return <GroupsPage />;
     case 'group':

@@ -276,7 +276,7 @@ function Preview({ entry, format }: { entry: EntryRow; format: Choice }): VNode 
   );
 }
 
-function previewOf(base64: string, bytes: number, format: Format): string {
+export function previewOf(base64: string, bytes: number, format: Format): string {
   const data = fromBase64(base64);
   return (format === 'hex' ? asHex(data) : asText(data)) + (data.length < bytes ? '…' : '');
 }

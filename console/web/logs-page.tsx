@@ -1,11 +1,10 @@
 /** The list of logs. */
 import type { VNode } from 'preact';
 import type { ConsumerRow } from '../../client/checks/consumer-rows.js';
-import { shownOffset } from '../../client/checks/consumer-rows.js';
 import { formatSize, shardText } from '../../common/wording.js';
 import type { LogRow, Overview } from '../backend/console-messages.js';
 import { reservedLog } from '../backend/console-messages.js';
-import { ConsumerProblem } from './cursor-table.js';
+import { ConsumerTable, feedTitle } from './cursor-table.js';
 import { streamName, visibleName } from './data-formats.js';
 import { absent, duration, timeToSeconds } from './display-units.js';
 import { linkTo } from './page-address.js';
@@ -115,64 +114,39 @@ function SpaceTable({ logs }: { logs: readonly LogRow[] }): VNode {
   );
 }
 
-function ConsumerLine({ row }: { row: ConsumerRow }): VNode {
-  const { log, name, lagBytes, oldestWaitMs, holder, failure, firstOffset } = row;
-  const hasMissed = firstOffset !== undefined;
-  return (
-    <>
-      <tr>
-        <td class="name">{visibleName(name)}</td>
-        <td class="name short">{logTitle(log ?? '')}</td>
-        <td class="name short">
-          {holder === undefined ? absent : visibleName(holder.process ?? 'unknown')}
-        </td>
-        <td class="number mono">{shownOffset(row)}</td>
-        <td class="number">
-          {hasMissed ? <Badge tone="critical">missed data</Badge> : formatSize(lagBytes)}
-        </td>
-        <td class="number">{lagBytes === 0 || hasMissed ? absent : duration(oldestWaitMs)}</td>
-      </tr>
-      <ConsumerProblem cursor={row} hasMissed={hasMissed} failure={failure} columns={6} />
-    </>
-  );
+function sourceOf({ log, feed }: ConsumerRow): VNode | string {
+  if (feed === undefined) return logTitle(log ?? '');
+  return <a href={linkTo('feed', { prefix: feed })}>Feed {feedTitle(feed)}</a>;
 }
 
-function ConsumerTable(): VNode {
-  const { rows = [], unchecked = [], count = 0 } = useQuery('consumers', {}).value ?? {};
+function Consumers(): VNode {
+  const {
+    rows = [],
+    unchecked = [],
+    feedsFailure,
+    count = 0,
+  } = useQuery('consumers', {}).value ?? {};
   return (
     <>
       {rows.length > 0 && (
         <section class="card">
-          <Table label="Consumers">
-            <thead>
-              <tr>
-                <th>Consumer</th>
-                <th>Log</th>
-                <th>Holder</th>
-                <th class="number">Offset</th>
-                <th class="number">Lag</th>
-                <th class="number">Oldest wait</th>
-              </tr>
-            </thead>
-            <tbody>
-              {rows.map((row) => (
-                <ConsumerLine key={`${row.log ?? ''} ${row.name}`} row={row} />
-              ))}
-            </tbody>
-          </Table>
+          <ConsumerTable rows={rows} sourceOf={sourceOf} />
         </section>
       )}
       {rows.length > 0 && (
         <p class="muted">
           To inspect a consumer, run <code>{commandLine('cursors show', ['NAME'])}</code>. The
           commands <code>skip</code>, <code>set</code> and <code>remove</code> repair it. Add{' '}
-          <code>--log</code> for a named log.
+          <code>--log</code> for a named log, or <code>--feed</code> for a feed.
         </p>
       )}
       {count > rows.length && (
         <p class="muted">
           <code>{commandLine('cursors')}</code> lists all {count} consumers.
         </p>
+      )}
+      {feedsFailure !== undefined && (
+        <p class="muted">The consumers of feeds are unknown: {visibleName(feedsFailure)}</p>
       )}
       {unchecked.length > 0 && (
         <p class="muted">
@@ -241,7 +215,7 @@ export function LogsPage({ overview: { logs, nodes } }: { overview: Overview }):
           </tbody>
         </Table>
       </section>
-      <ConsumerTable />
+      <Consumers />
       {logs.some(({ space }) => space !== undefined) && <SpaceTable logs={logs} />}
       {!isDown && logs.every(({ name }) => name === '' || name === reservedLog) && (
         <p class="muted">

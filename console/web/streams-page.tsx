@@ -4,6 +4,7 @@ import { formatSize } from '../../common/wording.js';
 import type { ListedRow, StreamRow } from '../backend/console-messages.js';
 import { streamName } from './data-formats.js';
 import { absent, timeToSeconds } from './display-units.js';
+import { FeedList } from './feed-page.js';
 import { PrefixInput } from './list-controls.js';
 import type { Address } from './page-address.js';
 import { linkTo, linkWith } from './page-address.js';
@@ -24,6 +25,7 @@ export function StreamsPage(
   return (
     <>
       <h1>Streams</h1>
+      {props.permitted.length === 0 && <FeedList />}
       <section class="card">
         <div class="toolbar">
           <PrefixInput view="streams" prefix={prefix} />
