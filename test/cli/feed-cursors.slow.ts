@@ -1,16 +1,18 @@
 /** `loglog cursors`, `status` and `streams feeds` with the consumers of feeds, and with checkpoints. */
 import { spawn } from 'node:child_process';
+import { createHash } from 'node:crypto';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Test } from 'tap';
 import t from 'tap';
 import type { FeedDelivery } from '../../index.js';
-import { open } from '../../index.js';
+import { Node, open, Streams } from '../../index.js';
 import type { Transaction } from '../client/memory-checkpoint.js';
 import { MemoryDatabase } from '../client/memory-checkpoint.js';
-import { until } from '../support/host-process.js';
+import { freePorts, until } from '../support/host-process.js';
 import { loglogProgram } from '../support/program.js';
 import { temporaryDirectory } from '../support/temporary.js';
-import { resultOf } from './shell.js';
+import { resultOf, Shell } from './shell.js';
 
 t.setTimeout(300_000);
 
@@ -174,4 +176,26 @@ t.test('the consumers of a stopped application are listed and repaired', async (
   t.match((await loglog('cursors')).text, /^table +p\/ +- +0 B/m);
   t.match((await loglog('streams feeds')).text, /^p\/ +ready .* 1$/m);
   t.match((await loglog('cursors remove table --feed p/')).text, /^removed/);
+});
+
+t.test('a caller who may not read feeds gets the rest of the list', async (t) => {
+  const root = await temporaryDirectory(t);
+  const [token, access] = ['operator', join(root, 'access.yml')];
+  const hash = createHash('sha256').update(token).digest('hex');
+  await writeFile(access, `clients: { operator: { rights: [admin], tokens: ['sha256:${hash}'] } }`);
+  const listen = `127.0.0.1:${(await freePorts(1))[0]}`;
+  const node = await Node.start({
+    id: 'n1',
+    clusterName: 'list',
+    directory: join(root, 'n1'),
+    listen,
+    access,
+  });
+  t.teardown(() => node.stop());
+  await using served = await Streams.open(node);
+  await (await served.feed('o/')).consume('secret', { follow: false }, () => {});
+  const { status, stdout, stderr } = await new Shell([listen]).run(['cursors', '--token', token]);
+  t.same([status, stderr], [0, '']);
+  t.match(String(stdout), 'machine/streams');
+  t.notMatch(String(stdout), /secret|unknown/);
 });

@@ -252,8 +252,9 @@ async function skipTo(
   return end;
 }
 
-async function entryToSkip(
-  target: Target,
+/** Throws if skipping the next entry would not help, or would pass more than that entry. */
+export async function entryToSkip(
+  target: Pick<Target, 'nextEntry'>,
   found: ConsumerRow,
   expected: CursorPlace | undefined,
 ): Promise<NextEntry> {
