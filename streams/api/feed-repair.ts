@@ -26,6 +26,11 @@ export class FeedRepair {
     this.#service = service;
   }
 
+  /** The spelling of a prefix that `list` returns. Throws if it is invalid. */
+  storedPrefix(prefix: string): string {
+    return checkedPrefix(prefix);
+  }
+
   async list(signal: AbortSignal): Promise<readonly FeedSummary[]> {
     const listing = this.#service.perform('feeds', {}).catch(throwCallError);
     return (await untilAborted(listing, signal)).feeds;

@@ -10,6 +10,8 @@ import { asLogLogError } from '../../proto/errors.js';
 import type { Streams } from '../streams.js';
 import { onServedStreams } from './served-streams.js';
 
+export { isPosition as isFeedPosition } from '../state/feed-positions.js';
+
 /** A caller without the permission gets none. `open` is set if the caller has opened the streams. Never rejects. */
 export async function feedConsumersIn(
   client: Client,

@@ -151,6 +151,17 @@ export const consumerMutations: readonly Mutation[] = [
     '(header.timeMs <= timeMs) low',
     'LogSearch',
   ]),
+  breaks(consumer, 'outage-skips-entry', 'skips an entry because the database is down', [
+    "trouble === 'general'",
+    'false',
+    'entryToSkip',
+  ]),
+  breaks(
+    consumer,
+    'hang-skips-transaction',
+    'advises a skip that loses the rest of a transaction',
+    ['!row.hasCheckpoint', 'true', 'isSkipAdvised'],
+  ),
   breaks(start, 'last-counts-beyond-to', 'counts the rest of the batch at `to`', [
     'entry.offset < to && !isOldRecord(entry, this.#recordsEnd)',
     '!isOldRecord(entry, this.#recordsEnd)',

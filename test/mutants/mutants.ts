@@ -169,6 +169,7 @@ export const areas: readonly Area[] = [
       'client/consumer-replicas.test.js',
       'streams/consumers.test.js',
       'streams/feed-consumers.test.js',
+      'streams/consumer-findings.test.js',
       'server/replica/age-limit.test.js',
       'client/read-options.test.js',
       'client/complete-reads.test.js',

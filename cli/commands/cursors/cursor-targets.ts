@@ -12,9 +12,7 @@ import { systemClock } from '../../../common/system.js';
 import type { Client, Entry, Streams } from '../../../index.js';
 import { asLogLogError, LogLogError } from '../../../proto/errors.js';
 import { isPosition } from '../../../proto/position.js';
-import { checkedPrefix } from '../../../streams/api/feed.js';
-import { feedConsumersIn } from '../../../streams/checks/feed-checks.js';
-import { isPosition as isFeedPosition } from '../../../streams/state/feed-positions.js';
+import { feedConsumersIn, isFeedPosition } from '../../../streams/checks/feed-checks.js';
 import type { ClusterOptions } from '../../shared/command-options.js';
 import {
   callTimeoutMs,
@@ -68,11 +66,10 @@ export function withTarget(
   work: (target: Target) => Promise<void>,
 ): Promise<void> {
   checkConsumerName(name);
-  const { log, timeout = callTimeoutMs } = options;
-  if (options.feed === undefined)
+  const { log, feed, timeout = callTimeoutMs } = options;
+  if (feed === undefined)
     return withClient(options, (client) => work(new LogTarget(client, { name, log }, timeout)));
-  const cursor = { name, feed: checkedPrefix(options.feed) };
-  return withStreams(options, (streams) => work(new FeedTarget(streams, cursor, timeout)));
+  return withStreams(options, (streams) => work(new FeedTarget(streams, { name, feed }, timeout)));
 }
 
 /** Returns undefined if the text is no offset or position, so that it may be a time. */
@@ -177,8 +174,8 @@ class FeedTarget implements Target {
   readonly #streams: Streams[typeof internal];
   readonly #timeoutMs: number;
 
-  constructor(streams: Streams, cursor: FeedTarget['cursor'], timeoutMs: number) {
-    this.cursor = cursor;
+  constructor(streams: Streams, { name, feed }: FeedTarget['cursor'], timeoutMs: number) {
+    this.cursor = { name, feed: streams[internal].feeds().storedPrefix(feed) };
     this.#streams = streams[internal];
     this.#timeoutMs = timeoutMs;
   }
