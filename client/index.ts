@@ -22,6 +22,7 @@ export type { ConnectOptions } from './connect.js';
 export { connect } from './connect.js';
 export type {
   Checkpoint,
+  CheckpointKey,
   LogConsumeOptions,
   LogDelivery,
   LogWorker,

@@ -67,6 +67,7 @@ export interface Feed<Message = unknown> {
    * options and guarantees of `client.consume`. A trim under the feed takes effect once its consumers have passed it.
    */
   consume(name: string, handler: (delivery: FeedDelivery<Message>) => unknown): Promise<LogWorker>;
+  /** Like the first form, with options. With `checkpoint`, the handler receives its transaction. */
   consume<Transaction = undefined>(
     name: string,
     options: FeedConsumeOptions<Message, Transaction>,

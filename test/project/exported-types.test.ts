@@ -62,9 +62,9 @@ function typesIn(declared: Declared): Declared[] {
   return [...named(text.replace(bases, '').replace(/^export type [^(]*$/, '')), ...inherited];
 }
 
-/** The stores and the backend are passed straight to other libraries, whose own interfaces describe them. */
+/** The stores and the backend are passed straight to other libraries, and a pool comes from one, whose own interfaces describe them. */
 const adapterTypes =
-  /#(Factory|KeyvStore|TypedListeners|SessionStore|RateLimitStore|ThrottlerStorage)$/;
+  /#(Factory|KeyvStore|TypedListeners|SessionStore|RateLimitStore|ThrottlerStorage|Pool|Connection)$/;
 
 t.test('public signatures name only exported types', async (t) => {
   const exported = new Set(entryPoints.flatMap(exportsOf));

@@ -70,6 +70,25 @@ test('an entry that ends the process is found, counted and reported', async (t, 
   t.match(errors, [{ message: /2 holders in a row/ }, { message: /3 holders/ }]);
 });
 
+test('with a checkpoint, such an entry is found too, and a single crash slows nothing', async (t, world) => {
+  await world.write(range(30));
+  const checkpoint = new MemoryDatabase();
+  const commits: number[] = [];
+  for (let run = 0; run < 6; run += 1) {
+    const replica = await world.replica();
+    await replica.consume({ ...quiet, checkpoint, leaseMs: 1000 }, ({ n, transaction }) => {
+      if (n < 21) return transaction.insert(n);
+      replica.kill();
+      return new Promise(() => {});
+    });
+    await world.pause(4000);
+    commits.push(checkpoint.commits);
+  }
+  t.ok(Number(commits[1]) <= 2, `${commits.join()} commits`);
+  t.same(checkpoint.rows, range(20));
+  t.match((await world.state()).failure, { error: /may end the process/ });
+});
+
 test('a handler that hangs is reported, and attemptMs aborts it', async (t, world) => {
   await world.write([1]);
   const [replica, errors] = [await world.replica(), [] as unknown[]];

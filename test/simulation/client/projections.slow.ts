@@ -87,7 +87,7 @@ async function simulate(seed: number): Promise<number> {
       await admin.append(numbers.map(String), { timeoutMs: 120_000 });
       await Promise.all(numbers.map((n) => streams.append(`o/${step % 2}`, [n])));
       await cluster.sleep(below(300));
-      await pick(faults(below(3), pick([...databases]), below(6000)))();
+      await Promise.resolve(pick(faults(below(3), pick([...databases]), below(6000)))());
       await cluster.sleep(below(2000));
       check();
     }

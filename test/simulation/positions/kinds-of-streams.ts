@@ -174,7 +174,7 @@ function follower(name: string, live: Live, replica: boolean): Follower {
     // A replica that is ahead of its log stops, because it may have the last copy of commands.
     codes: replica ? ['HISTORY_CHANGED', 'DATA_CORRUPT'] : ['HISTORY_CHANGED'],
     host,
-    write: feedPosition.write,
+    write: (client, texts) => feedPosition.write(client, texts),
     async *follow(client) {
       const streams = await Streams.open(client, { replica });
       for await (const { messages } of await live(streams)) yield* messages;
