@@ -35,6 +35,10 @@ const createTable = `
   CREATE TABLE IF NOT EXISTS ${table} (
     source text, name text, position text NOT NULL, PRIMARY KEY (source, name))`;
 
+/** Matches a query that begins or ends a transaction. Savepoints are the handler's own. */
+const transactionControl =
+  /^\s*(?:BEGIN|START\s+TRANSACTION|COMMIT|END|ABORT|ROLLBACK(?!\s+(?:\w+\s+)?TO\b))\b/i;
+
 const guardedPools = new WeakSet<object>();
 
 /** A query reports the loss of its connection too. An error event without a listener would end the process. */
@@ -68,7 +72,7 @@ export function postgresCheckpoint<Client extends Connection>(
       let isReusable = false;
       client.on('error', ignore);
       try {
-        const isCommitted = await transact(client, key, expected, () => work(client));
+        const isCommitted = await transact(client, key, expected, () => lend(client, work));
         isReusable = true;
         return isCommitted;
       } finally {
@@ -78,6 +82,42 @@ export function postgresCheckpoint<Client extends Connection>(
       }
     },
   };
+}
+
+/**
+ * Gives `work` a view of the client that cannot leave the transaction. After a handler's own ROLLBACK, the position would pass
+ * entries whose changes are lost. After its COMMIT or `release`, they would be applied again.
+ */
+async function lend<Client extends Connection>(
+  client: Client,
+  work: (transaction: Client) => Promise<string>,
+): Promise<string> {
+  let isOver = false;
+  let refusal: LogLogError | undefined;
+  const query: Connection['query'] = (...call) => {
+    const text: unknown = Reflect.get(Object(call[0]), 'text') ?? call[0];
+    const command = typeof text === 'string' ? transactionControl.exec(text)?.[0] : undefined;
+    if (command === undefined && !isOver) return client.query(...call);
+    const message =
+      command === undefined
+        ? 'the transaction of the checkpoint has ended; await every query in the handler'
+        : `a handler must not run ${command.trim().toUpperCase()} in the transaction of its checkpoint; throw to roll back, or use a SAVEPOINT`;
+    const error = new LogLogError('INVALID_ARGUMENT', message);
+    refusal ??= error;
+    return Promise.reject(error);
+  };
+  const view = new Proxy(client, {
+    get: (target, name) =>
+      name === 'query' ? query : name === 'release' ? ignore : Reflect.get(target, name),
+  });
+  try {
+    const position = await work(view);
+    // A handler that has caught the refusal may have left out its changes.
+    if (refusal !== undefined) throw refusal;
+    return position;
+  } finally {
+    isOver = true;
+  }
 }
 
 async function read(
