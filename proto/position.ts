@@ -60,8 +60,9 @@ export function hasProof(position: string, chain: Chain): boolean {
 /** Returns WRONG_CLUSTER unless the position is from the log with this ID. */
 export function foreignPosition(position: string, logId: string): LogLogError | undefined {
   if (position.slice(tagAt, proofAt) === tagOf(logId)) return undefined;
+  // Without the word cluster before it, the ID would be masked as a secret.
   const message =
-    `position ${position} is from another cluster or log than ${logId}; check the address, the ` +
+    `position ${position} is from another cluster or log than that of cluster ${logId}; check the address, the ` +
     'name of the log and the data directory, which may be new or empty';
   return new LogLogError('WRONG_CLUSTER', message);
 }

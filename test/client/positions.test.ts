@@ -140,7 +140,8 @@ t.test('a position of another log of the cluster is WRONG_CLUSTER', async (t) =>
     [orders, own],
   ] as const) {
     const wrong = { code: 'WRONG_CLUSTER' };
-    await t.rejects(run(collect(client.read({ from: position }))), wrong);
+    const message = /than that of cluster [\da-f]+;/;
+    await t.rejects(run(collect(client.read({ from: position }))), { ...wrong, message });
     await t.rejects(run(client.trim(position)), wrong);
     for (const key of [undefined, 'key'])
       await t.rejects(run(client.append('b', { expect: position, key })), wrong);
