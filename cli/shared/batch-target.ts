@@ -3,7 +3,7 @@
  * or the command of `--exec`. A pipe cannot acknowledge, because a write to it does not show what its reader has processed.
  */
 import { Option } from 'commander';
-import { BatchCommand } from './batch-command.js';
+import { BatchRunner } from './batch-runner.js';
 import { invalid } from './command-options.js';
 import type { Interruption } from './interruption.js';
 import { Output } from './output.js';
@@ -44,7 +44,7 @@ export function batchTargetFor(
   }
   if (exec === undefined) return outputTarget(flag);
   if (exec.trim() === '') throw invalid("--exec needs a command, as in --exec './import.sh'");
-  const command = new BatchCommand(exec, interruption);
+  const command = new BatchRunner(exec, interruption);
   return {
     isTerminal: false,
     batchBytesMax: batchBytesMax.command,

@@ -24,7 +24,7 @@ const groupCheckMs = 20;
 /** A process group lets a signal reach every process of a pipeline, and keeps Ctrl-C from cutting a batch short. */
 const hasProcessGroups = process.platform !== 'win32';
 
-export class BatchCommand {
+export class BatchRunner {
   readonly #text: string;
   #child: ChildProcess | undefined;
   /** Settles when the latest run has ended. An aborted run can still be ending when the next is requested. */
