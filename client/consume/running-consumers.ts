@@ -23,7 +23,7 @@ export class RunningConsumers {
     void consumer.ended.then(() => this.#consumers.delete(consumer));
   }
 
-  /** Stops the earlier workers of the same client and cursor. After a hot reload, they would go on with the old handler. */
+  /** Stops the earlier workers of the same client and cursor. After a hot reload, they would keep using the old handler. */
   replaceWith(worker: Consumer): void {
     const { owner, key, cursor } = worker.source;
     for (const each of this.#consumers) {

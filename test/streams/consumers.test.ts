@@ -205,7 +205,7 @@ test("a missing position begins at from, and 'end' means the time of the call", 
   }
 });
 
-test('the holder moves its checkpoint for an operator, and nobody else can', async (t, world) => {
+test('the holder moves its checkpoint for an operator, and no other can', async (t, world) => {
   const positions = await world.write([1, 2, 3]);
   const checkpoint = new MemoryDatabase();
   const worker = await (
