@@ -339,7 +339,7 @@ t.test('the operator and the reader learn that a saved stream offset is lost', a
   t.equal((await loglog('restore of-chats --data rewound')).stderr, '');
   await t.rejects(
     inApplication('rewound', ({ streams }) => streams.read('chat', { from }).next()),
-    { code: 'HISTORY_CHANGED', message: /restore or recovery has lost.*read again from -1/ },
+    { code: 'HISTORY_CHANGED', message: /restored, recovered or reverted.*reading again from -1/ },
   );
   t.equal((await loglog('recover --data chats --id n1 --accept-loss-of loglog')).stderr, '');
 });
