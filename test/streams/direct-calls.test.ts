@@ -170,6 +170,10 @@ t.test(
     t.equal(await textOf(a.read('s')), 'a\ufffd', 'a finite read withholds nothing');
     await pause(12_000);
     await a.append('s', Buffer.from('a€').subarray(2));
+    await t.rejects(Reflect.apply(a.close, a, ['s']), {
+      code: 'INVALID_ARGUMENT',
+      message: /use closeStream/,
+    });
     await a.closeStream('s');
     t.equal(await live, 'a€');
 
