@@ -35,9 +35,13 @@ const createTable = `
   CREATE TABLE IF NOT EXISTS ${table} (
     source text, name text, position text NOT NULL, PRIMARY KEY (source, name))`;
 
-/** Matches a query that begins or ends a transaction. Savepoints are the handler's own. */
+/** Matches the parts of a query that cannot hold a statement: strings, quoted identifiers and comments. */
+const quoted =
+  /\bE'(?:[^'\\]|\\.|'')*'|'[^']*'|"[^"]*"|(?<![\w$])(\$(?:[a-z_]\w*)?\$).*?\1|--[^\n]*|\/\*.*?\*\//gis;
+
+/** Matches a statement that begins or ends a transaction. Savepoints are the handler's own. */
 const transactionControl =
-  /^\s*(?:BEGIN|START\s+TRANSACTION|COMMIT|END|ABORT|ROLLBACK(?!\s+(?:\w+\s+)?TO\b))\b/i;
+  /(?:^|;)\s*(BEGIN|(?:START|PREPARE)\s+TRANSACTION|COMMIT|END|ABORT|ROLLBACK(?!\s+(?:\w+\s+)?TO\b))\b/i;
 
 const guardedPools = new WeakSet<object>();
 
@@ -96,12 +100,15 @@ async function lend<Client extends Connection>(
   let refusal: LogLogError | undefined;
   const query: Connection['query'] = (...call) => {
     const text: unknown = Reflect.get(Object(call[0]), 'text') ?? call[0];
-    const command = typeof text === 'string' ? transactionControl.exec(text)?.[0] : undefined;
+    const command =
+      typeof text === 'string'
+        ? transactionControl.exec(text.replace(quoted, ' '))?.[1]
+        : undefined;
     if (command === undefined && !isOver) return client.query(...call);
     const message =
       command === undefined
         ? 'the transaction of the checkpoint has ended; await every query in the handler'
-        : `a handler must not run ${command.trim().toUpperCase()} in the transaction of its checkpoint; throw to roll back, or use a SAVEPOINT`;
+        : `a handler must not run ${command.toUpperCase()} in the transaction of its checkpoint; throw to roll back, or use a SAVEPOINT`;
     const error = new LogLogError('INVALID_ARGUMENT', message);
     refusal ??= error;
     return Promise.reject(error);
