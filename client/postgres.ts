@@ -5,7 +5,6 @@ import { LogLogError } from '../proto/errors.js';
 import type { Checkpoint, CheckpointKey } from './consume/consume-options.js';
 
 interface Result {
-  readonly command: string;
   readonly rows: readonly Record<string, unknown>[];
 }
 
@@ -91,23 +90,39 @@ export function postgresCheckpoint<Client extends Connection>(
 /**
  * Gives `work` a view of the client that cannot leave the transaction. After a handler's own ROLLBACK, the position would pass
  * entries whose changes are lost. After its COMMIT or `release`, they would be applied again.
+ *
+ * A handler need not await its queries. This function waits for them, and throws the error that has aborted the transaction.
  */
 async function lend<Client extends Connection>(
   client: Client,
   work: (transaction: Client) => Promise<string>,
 ): Promise<string> {
   let isOver = false;
-  let refusal: LogLogError | undefined;
+  /** Fails the attempt even if the handler catches it, because a query was lost without aborting the transaction. */
+  let refusal: unknown;
+  /** The server's first error since the last success. Only a rollback to a savepoint can succeed after it. */
+  let failure: unknown;
+  let settled: Promise<void> | undefined;
+  const onSuccess = (): void => void (failure = undefined);
+  const onError = (error: unknown): void => {
+    if ('severity' in Object(error)) failure ??= error;
+    else refusal ??= error;
+  };
   const query: Connection['query'] = (...call) => {
     const text: unknown = Reflect.get(Object(call[0]), 'text') ?? call[0];
     const command =
       typeof text === 'string'
         ? transactionControl.exec(text.replace(quoted, ' '))?.[1]
         : undefined;
-    if (command === undefined && !isOver) return client.query(...call);
+    if (command === undefined && !isOver) {
+      const result = client.query(...call);
+      // A cursor, or a query with a callback, has no promise.
+      if (result instanceof Promise) settled = result.then(onSuccess, onError);
+      return result;
+    }
     const message =
       command === undefined
-        ? 'the transaction of the checkpoint has ended; await every query in the handler'
+        ? 'the transaction of the checkpoint has ended; start every query before the handler returns'
         : `a handler must not run ${command.toUpperCase()} in the transaction of its checkpoint; throw to roll back, or use a SAVEPOINT`;
     const error = new LogLogError('INVALID_ARGUMENT', message);
     refusal ??= error;
@@ -119,8 +134,9 @@ async function lend<Client extends Connection>(
   });
   try {
     const position = await work(view);
-    // A handler that has caught the refusal may have left out its changes.
-    if (refusal !== undefined) throw refusal;
+    isOver = true;
+    await settled;
+    if ((refusal ?? failure) !== undefined) throw refusal ?? failure;
     return position;
   } finally {
     isOver = true;
@@ -153,18 +169,15 @@ async function transact(
   ]);
   if (positionIn(found) !== expected) return client.query('ROLLBACK').then(() => false);
   const values = [source, name, await work()];
-  // If the handler has ignored the error of a query, this one fails.
+  // This query fails if an earlier one has aborted the transaction, in which case COMMIT would silently roll back.
   await client.query(
     expected === undefined
       ? `INSERT INTO ${table} VALUES ($1, $2, $3)`
       : `UPDATE ${table} SET position = $3 ${ofKey}`,
     values,
   );
-  const { command } = (await client.query('COMMIT')) as Result;
-  if (command === 'COMMIT') return true;
-  throw new Error(
-    'PostgreSQL has rolled the transaction back, because a query that the handler did not await has failed',
-  );
+  await client.query('COMMIT');
+  return true;
 }
 
 /**

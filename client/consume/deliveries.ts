@@ -165,7 +165,7 @@ export class Deliveries<At extends Place, Delivery extends Attempt> {
         if (count === 0) throw new FailedAttempt(error);
         if (count === 1 || signal.aborted) throw this.#failed(error, last);
         // If the commit has failed, any of the entries may be the cause.
-        this.#isolation = { entries: hasRun ? 1 : count - 1, end: last.end };
+        this.#isolation = { entries: hasRun ? Math.ceil(count / 2) : count - 1, end: last.end };
         tenure.attempts -= 1;
         return false;
       }

@@ -4,25 +4,22 @@ import { readFile } from 'node:fs/promises';
 import { postgresCheckpoint } from '@loglog/loglog/postgres';
 import pg from 'pg';
 
-const pool = new pg.Pool({ allowExitOnIdle: true }); // PGHOST and its relatives select the database
+const pool = new pg.Pool({ pipeline: true, allowExitOnIdle: true }); // PGHOST and its relatives select the database
 
 /** @param {import('@loglog/loglog').Feed<import('./orders.js').OrderEvent>} feed */
 export async function project(feed) {
   await pool.query(await readFile(new URL('schema.sql', import.meta.url), 'utf8'));
   const options = { checkpoint: postgresCheckpoint(pool) };
-  return feed.consume(
-    'table',
-    options,
-    async ({ path, time, nextOffset, messages, transaction }) => {
-      const run = (/** @type {keyof typeof queries} */ name, /** @type {unknown[]} */ values) =>
-        transaction.query({ name, text: queries[name], values });
-      for (const { type, address, offsets } of messages) {
-        if (type === 'erased') await run('erase', [offsets]);
-        else if (type === 'placed') await run('place', [path, address, time, nextOffset]);
-        else await run('change', [path, type, time]);
-      }
-    },
-  );
+  return feed.consume('table', options, ({ path, time, nextOffset, messages, transaction }) => {
+    // The checkpoint awaits the queries before it commits, so they need no round trip each.
+    const run = (/** @type {keyof typeof queries} */ name, /** @type {unknown[]} */ values) =>
+      void transaction.query({ name, text: queries[name], values });
+    for (const { type, address, offsets } of messages) {
+      if (type === 'erased') run('erase', [offsets]);
+      else if (type === 'placed') run('place', [path, address, time, nextOffset]);
+      else run('change', [path, type, time]);
+    }
+  });
 }
 
 // A query with a name is planned only once per connection.
