@@ -70,18 +70,21 @@ async function untilEnded(processIds: Iterable<number>): Promise<void> {
   }
 }
 
-/** Runs the event store of the README as a client of the cluster, and looks for its stream in the console. */
+/** Runs the event store of the guide as a client of the cluster, and looks for its stream in the console. */
 async function servesEventStore(t: Test, address: string, consoleUrl: string): Promise<void> {
-  const [program = ''] = codeIn('README.md: An event store', 1);
+  const [program = ''] = codeIn('streams.md: Change an aggregate', 1);
   const env = { ...process.env, LOGLOG_CLUSTER: address };
   const args = ['--input-type=module', '--eval', program];
   const { stdout, stderr } = await resultOf(
     spawn(process.execPath, args, { cwd: repositoryRoot, env }),
   );
-  t.same([String(stdout), stderr], ["[ { type: 'placed' } ]\n[ { type: 'paid' } ]\n", '']);
+  t.same([String(stdout), stderr], ["[ { type: 'placed' }, { type: 'paid' } ]\n", '']);
   const page = await ConsoleSocket.open(t, consoleUrl);
   const { streams } = await page.ask('streams', { prefix: '' });
-  t.match(streams.map(({ path }) => path).join(), /^orders\/[\w-]+$/);
+  t.same(
+    streams.map(({ path }) => path),
+    ['orders/17'],
+  );
   t.same((await page.ask('groups', {})).groups, []);
 }
 

@@ -140,6 +140,9 @@ export const uses: Readonly<Record<string, Recipe['use']>> = {
     'needs the events of deposit.mjs; manual/tutorial.slow.ts runs both',
   ),
   'log.md: mailer.mjs': excluded('needs a module of the user; embed/consumers.slow.ts runs it'),
+  'README.md: shop.mjs': excluded(
+    'needs PostgreSQL; third-party/libraries/event-log.slow.ts runs it',
+  ),
   'log.md: projection.mjs': excluded(
     'needs PostgreSQL; third-party/libraries/event-log.slow.ts runs it',
   ),
