@@ -1,5 +1,5 @@
 /** How far the replicas of a consumer have got. It may be asked in any of them. */
-import { sleep } from '../../common/call-scope.js';
+import { deferred, sleep, untilAborted } from '../../common/call-scope.js';
 import { asLogLogError } from '../../proto/errors.js';
 import type { SavedPosition } from './checkpoints.js';
 import type { Attempt, Place, Source, SourceEnd } from './source.js';
@@ -12,6 +12,11 @@ export class Progress<At extends Place> {
   readonly #source: Source<At, Attempt>;
   readonly #saved: SavedPosition<At> | undefined;
   readonly #tenure: () => Tenure<At> | undefined;
+  /** The round that is running. It never rejects. */
+  #round: Promise<void> | undefined;
+  #roundsBegun = 0;
+  /** The number of the last round that has succeeded. */
+  #roundReached = 0;
 
   /** `tenure` returns that of this replica, while it is active. */
   constructor(
@@ -24,8 +29,32 @@ export class Progress<At extends Place> {
     this.#tenure = tenure;
   }
 
-  /** Resolves when everything that was committed before the call is handled. Rejects if the consumer cannot get there. */
+  /**
+   * Resolves when everything that was committed before the call is handled. Rejects if the consumer cannot get there.
+   *
+   * One caller at a time polls, so that waiting callers cannot exhaust the connections of the checkpoint's database. Its success
+   * also ends the waits that began before its round. After its failure, another caller begins a round.
+   */
   async untilCaughtUp(signal: AbortSignal): Promise<void> {
+    for (const needed = this.#roundsBegun + 1; this.#roundReached < needed;) {
+      if (this.#round === undefined) await this.#runRound(signal);
+      else await untilAborted(this.#round, signal);
+    }
+  }
+
+  async #runRound(signal: AbortSignal): Promise<void> {
+    const [number, ended] = [(this.#roundsBegun += 1), deferred<void>()];
+    this.#round = ended.promise;
+    try {
+      await untilAborted(this.#poll(signal), signal);
+      this.#roundReached = number;
+    } finally {
+      this.#round = undefined;
+      ended.resolve();
+    }
+  }
+
+  async #poll(signal: AbortSignal): Promise<void> {
     const target = await this.#source.end(signal);
     let last: Place | undefined;
     for (let delayMs = pollMs.first; ; delayMs = Math.min(pollMs.growth * delayMs, pollMs.max)) {

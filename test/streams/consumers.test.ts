@@ -165,6 +165,26 @@ test('a checkpoint applies each entry once, in shared transactions, through fail
   t.match(await world.state(), { lagBytes: 0, hasCheckpoint: true, failure: undefined });
 });
 
+test('concurrent calls of caughtUp share their polls, and each sees its own write', async (t, world) => {
+  const checkpoint = new MemoryDatabase();
+  const reads = t.capture(checkpoint, 'read', checkpoint.read.bind(checkpoint));
+  const worker = await (
+    await world.replica()
+  ).consume({ checkpoint }, async ({ n, transaction }) => {
+    await world.pause(20);
+    transaction.insert(n);
+  });
+  await world.write(range(10));
+  const impatient = codeOf(worker.caughtUp({ timeoutMs: 10 }));
+  const early = Promise.all(range(100).map(() => worker.caughtUp()));
+  await world.pause(100);
+  await world.write(range(40).slice(10));
+  await worker.caughtUp();
+  t.same([checkpoint.rows, await impatient], [range(40), 'DEADLINE']);
+  await early;
+  t.ok(reads.calls.length < 100, `${reads.calls.length} reads`);
+});
+
 test('deleting the position rebuilds a projection, while it runs or in a script', async (t, world) => {
   await world.write([1, 2]);
   const checkpoint = new MemoryDatabase();
