@@ -73,8 +73,7 @@ export class Tenure<At extends Place> {
     const { offset, epoch, lineage, crashes } = grant;
     this.#grant = grant;
     this.attempts = crashes?.count ?? 0;
-    // A checkpoint repeats nothing after one crash, so only a second one at the same place is worth the slow search.
-    this.isCareful = crashes !== undefined && (crashes.count > 1 || !grant.hasCheckpoint);
+    this.isCareful = crashes !== undefined;
     this.#clock = clock;
     this.#onExpiry = onExpiry;
     this.epoch = epoch;

@@ -30,8 +30,8 @@ export const consumerMutations: readonly Mutation[] = [
     'noteExpiry',
   ]),
   breaks(consumer, 'crash-repeats-all', 'saves no sooner after a crash', [
-    'crashes !== undefined &&',
-    'false &&',
+    'crashes !== undefined',
+    'false',
     'Tenure',
   ]),
   breaks(consumer, 'trim-passes-feed', 'trims under the consumer of a feed', [

@@ -70,23 +70,21 @@ test('an entry that ends the process is found, counted and reported', async (t, 
   t.match(errors, [{ message: /2 holders in a row/ }, { message: /3 holders/ }]);
 });
 
-test('with a checkpoint, such an entry is found too, and a single crash slows nothing', async (t, world) => {
+test('with a checkpoint, such an entry is found too, even if its process outlasts a save', async (t, world) => {
   await world.write(range(30));
   const checkpoint = new MemoryDatabase();
-  const commits: number[] = [];
-  for (let run = 0; run < 6; run += 1) {
+  for (let run = 0; run < 4; run += 1) {
     const replica = await world.replica();
-    await replica.consume({ ...quiet, checkpoint, leaseMs: 1000 }, ({ n, transaction }) => {
+    await replica.consume({ ...quiet, checkpoint, leaseMs: 1000 }, async ({ n, transaction }) => {
       if (n < 21) return transaction.insert(n);
+      await world.pause(1200);
       replica.kill();
       return new Promise(() => {});
     });
-    await world.pause(4000);
-    commits.push(checkpoint.commits);
+    await world.pause(6000);
   }
-  t.ok(Number(commits[1]) <= 2, `${commits.join()} commits`);
   t.same(checkpoint.rows, range(20));
-  t.match((await world.state()).failure, { error: /may end the process/ });
+  t.match((await world.state()).failure, { attempts: 2, error: /may end the process/ });
 });
 
 test('a handler that hangs is reported, and attemptMs aborts it', async (t, world) => {
