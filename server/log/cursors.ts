@@ -23,6 +23,8 @@ export interface Hold {
   /** The earlier holders in a row that have ended at the cursor's offset without a release. */
   readonly crashes?: number;
   readonly hasCheckpoint?: boolean;
+  /** Where an operator has moved the cursor. It moves forward only once the holder has moved its checkpoint. */
+  readonly movedTo?: number;
 }
 
 /** By the name of the cursor. */
@@ -50,7 +52,7 @@ export function withHold(before: Holds, body: Buffer): Holds {
 function recordIn(body: Buffer): [name: string, ...numbers: number[]] {
   const entries = checkEntries(body);
   assert(
-    entries.ok && [1, 2, 5, 7].includes(entries.count),
+    entries.ok && [1, 2, 5, 7, 8].includes(entries.count),
     'a cursor has a name, and perhaps an offset and a hold',
   );
   const texts: string[] = [];
@@ -76,16 +78,16 @@ function withValue<Value>(
 
 function numbersOf(hold: Hold | undefined): number[] {
   if (hold === undefined) return [];
-  const { epoch, session, leaseMs, crashes = 0, hasCheckpoint = false } = hold;
+  const { epoch, session, leaseMs, crashes = 0, hasCheckpoint = false, movedTo } = hold;
   const more = crashes > 0 || hasCheckpoint ? [crashes, Number(hasCheckpoint)] : [];
-  return [epoch, session, leaseMs, ...more];
+  return [epoch, session, leaseMs, ...more, ...(movedTo === undefined ? [] : [movedTo])];
 }
 
 function holdOf(numbers: readonly number[]): Hold | undefined {
-  const [epoch, session, leaseMs, crashes = 0, flag = 0] = numbers;
+  const [epoch, session, leaseMs, crashes = 0, flag = 0, movedTo] = numbers;
   if (epoch === undefined || session === undefined || leaseMs === undefined) return undefined;
   const more = { ...(crashes > 0 && { crashes }), ...(flag > 0 && { hasCheckpoint: true }) };
-  return { epoch, session, leaseMs, ...more };
+  return { epoch, session, leaseMs, ...more, ...(movedTo !== undefined && { movedTo }) };
 }
 
 export function cursorsFromJson(value: unknown): Cursors {

@@ -67,8 +67,10 @@ export class CursorRequests {
       return;
     }
     if (orderer.problem !== undefined && hold?.hasCheckpoint === true) throw orderer.problem;
-    const kept = offset === undefined ? undefined : cursorLeases.holdAfterMove(name);
-    const saving = orderer.saveCursor(name, offset, kept);
+    const kept = offset === undefined ? undefined : cursorLeases.holdAfterMove(name, offset);
+    // The entries that a checkpoint still needs stay protected until it has followed.
+    const waitsAt = kept && offset !== undefined ? Math.min(offset, saved ?? offset) : offset;
+    const saving = orderer.saveCursor(name, waitsAt, kept);
     cursorLeases.noteChanged(name);
     await saving;
   }

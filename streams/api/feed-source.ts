@@ -210,10 +210,11 @@ function decisionOf(
   { cursor, leaseLeftMs }: FeedCursorState,
   { session, epoch }: HoldRequest<string>,
 ): Omit<LeaseReply<string>, 'lineage' | 'sentAtMs' | 'leaseMs'> {
-  const { position: offset, lease, crashes, hasCheckpoint } = cursor;
+  const { position: offset, lease, crashes } = cursor;
   if (lease === undefined) return { offset };
   if (lease.session !== session) return { offset, holder: { process: lease.process, leaseLeftMs } };
-  if (lease.epoch === 0) return { offset, isMoved: hasCheckpoint };
+  if (lease.movedTo !== undefined) return { offset: lease.movedTo, isMoved: true };
+  if (lease.epoch === 0) return { offset };
   return (epoch ?? lease.epoch) === lease.epoch
     ? { offset, epoch: lease.epoch, crashes }
     : { offset };

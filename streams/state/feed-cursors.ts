@@ -30,6 +30,8 @@ export interface FeedLease {
   readonly endMs: number;
   readonly term: number;
   readonly isChallenged: boolean;
+  /** Where an operator has moved a cursor with a checkpoint. It moves forward only once the holder has moved the checkpoint. */
+  readonly movedTo?: string;
 }
 
 export interface FeedCursor {
@@ -135,7 +137,11 @@ function changed(
     throw new Rejected('CONDITION_FAILED', withoutHolder(`cursor ${name}`).message);
   const lease =
     isHeld && cursor.lease ? { ...challenged(step, cursor.lease), epoch: 0 } : undefined;
-  return { ...cursor, position, crashes: 0, lease, failure: undefined };
+  const moved = { ...cursor, position, crashes: 0, lease, failure: undefined };
+  if (!cursor.hasCheckpoint || lease === undefined) return moved;
+  // Trims that the checkpoint has not passed stay held until it has followed.
+  const waitsAt = position < cursor.position ? position : cursor.position;
+  return { ...moved, position: waitsAt, lease: { ...lease, movedTo: position } };
 }
 
 function challenged({ timeMs, term }: CursorStep, lease: FeedLease): FeedLease {
@@ -167,7 +173,10 @@ function held(step: CursorStep, feed: Feed, cursor: FeedCursor, request: FeedHol
     if (endMs > timeMs) return cursor;
   }
   const hasCrashed = lease !== undefined && lease.epoch > 0 && sinceMs !== undefined;
-  return { ...cursor, hasCheckpoint, crashes: hasCrashed ? cursor.crashes + 1 : 0, lease: renewed };
+  const crashes = hasCrashed ? cursor.crashes + 1 : 0;
+  // A holder that cannot move its checkpoint returns only after its lease.
+  const position = (isOwn && lease.endMs > timeMs ? lease.movedTo : undefined) ?? cursor.position;
+  return { ...cursor, position, hasCheckpoint, crashes, lease: renewed };
 }
 
 /** Serves the holder. A move from another position only renews the lease. */

@@ -251,6 +251,30 @@ test('the holder moves its checkpoint for an operator, and no other can', async 
   t.same(checkpoint.rows, [1, 3, 3]);
 });
 
+test('a move that the checkpoint has not followed leaves the cursor where it was', async (t, world) => {
+  const [checkpoint, replica] = [new MemoryDatabase(), await world.replica()];
+  const worker = await replica.consume({ ...quiet, checkpoint }, () => {});
+  await worker.caughtUp();
+  checkpoint.isDown = true;
+  await world.write([1, 2]);
+  await world.pause(3000);
+  const { lagBytes } = await world.state();
+  t.ok(lagBytes > 0);
+  for (const cause of [() => {}, () => replica.kill()]) {
+    cause();
+    await t.rejects(world.set('end'), { code: 'UNAVAILABLE' });
+    for (let second = 0; second < 15; second += 1) {
+      if ((await world.state()).lagBytes < lagBytes) t.fail(`moved after ${second} s`);
+      await world.pause(1000);
+    }
+  }
+  checkpoint.isDown = false;
+  await (
+    await world.replica()
+  ).consume({ checkpoint, follow: false }, ({ n, transaction }) => transaction.insert(n));
+  t.same(checkpoint.rows, [1, 2]);
+});
+
 test('a position of another cluster stops the consumer, and nothing changes', async (t, world) => {
   const [position = ''] = await world.write([1]);
   const checkpoint = new MemoryDatabase();

@@ -98,26 +98,29 @@ export class CursorLeases {
     if (release || epoch !== undefined) return this.#reply(request);
     const rival = this.#holderOf(name, session);
     if (rival === undefined) {
-      this.#renew(request);
       const { leaseMs, hasCheckpoint = false } = request;
       const last = store.tip.holds.get(name);
+      // A holder that cannot move its checkpoint returns only after its lease.
+      const hasObeyed = last?.session === session && this.#holderOf(name) !== undefined;
+      const start = (hasObeyed ? last.movedTo : undefined) ?? offset;
+      this.#renew(request);
       const hasCrashed = last !== undefined && last.epoch > 0 && offset < store.tip.dataEnd;
       const crashes = hasCrashed ? (last.crashes ?? 0) + 1 : 0;
       const acquired = { epoch: store.endOffset, session, leaseMs, crashes, hasCheckpoint };
-      return this.#reply(request, orderer.saveCursor(name, offset, acquired));
+      return this.#reply(request, orderer.saveCursor(name, start, acquired));
     }
     if (waitMs > 0) await this.#wait(name, Math.min(waitMs, waitMsMax, rival.leaseLeftMs), signal);
     return this.#reply(request);
   }
 
   /** The hold that a cursor keeps when anyone but its holder saves it. Throws if its checkpoint could not follow. */
-  holdAfterMove(name: string): Hold | undefined {
+  holdAfterMove(name: string, movedTo: number): Hold | undefined {
     this.review();
     const hold = this.#parts.store.tip.holds.get(name);
     if (hold?.hasCheckpoint !== true) return undefined;
     if (this.#holderOf(name) === undefined || hold.session === 0)
       throw withoutHolder(`cursor ${name}`);
-    return { ...hold, epoch: 0, crashes: 0 };
+    return { ...hold, epoch: 0, crashes: 0, movedTo };
   }
 
   /** Call it when a cursor has been saved or removed by anyone but its holder. */
@@ -170,17 +173,18 @@ export class CursorLeases {
     const { name, session } = request;
     const { orderer, store } = this.#parts;
     if (write === undefined && orderer.problem !== undefined) throw orderer.problem;
-    const offset = store.tip.cursors.get(name);
     const hold = this.#holdOf(request);
     const holder = this.#holderOf(name, session);
     const last = store.tip.holds.get(name);
+    const movedTo = last?.session === session ? last.movedTo : undefined;
+    const offset = movedTo ?? store.tip.cursors.get(name);
     await (write ?? orderer.confirm());
     return {
       ...(offset !== undefined && { offset }),
       ...(hold && { epoch: hold.epoch }),
       ...(holder && { holder }),
       ...(hold?.crashes !== undefined && { crashes: hold.crashes }),
-      ...(last?.epoch === 0 && last.session === session && { isMoved: true }),
+      ...(movedTo !== undefined && { isMoved: true }),
     };
   }
 
