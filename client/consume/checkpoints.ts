@@ -4,7 +4,7 @@ import { shown } from '../../common/option-types.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { Checkpoint, CheckpointKey } from './consume-options.js';
 import { cursorTitle } from './cursor-commands.js';
-import type { Attempt, Mark, Place, Source } from './source.js';
+import type { Attempt, KnownCursor, Mark, Place, Source } from './source.js';
 
 /** How often an idle or failing consumer checks whether its position was deleted or changed. */
 const watchMs = 1000;
@@ -29,6 +29,18 @@ export class SavedPosition<At extends Place> {
   /** Fixes the meaning of `'end'`, `since` or `last` at the call of `consume`, whenever the database is first reached. */
   async fixStart(signal: AbortSignal): Promise<void> {
     this.#initial = await this.#source.positionOf(undefined, signal);
+  }
+
+  /** Throws if the cursor has passed entries without a checkpoint, because a missing position would apply them again. */
+  async refuseReplay({ offset, end }: KnownCursor<At>, signal: AbortSignal): Promise<void> {
+    const source = this.#source;
+    if (await source.hasCheckpoint(signal)) return;
+    const start = await source.resolve(await source.positionOf(undefined, signal), signal);
+    const isAtStart = await source.hasReached(start.offset, offset < end ? offset : end, signal);
+    if (isAtStart || (await this.read(signal)) !== undefined) return;
+    const position = await source.positionOf(offset, signal);
+    const message = `${cursorTitle(source.cursor)} has passed entries without a checkpoint; for its first run with one, pass from: '${position}' to continue there, or from: 'start' to handle them again`;
+    throw new LogLogError('CONDITION_FAILED', message, { position });
   }
 
   async read(signal: AbortSignal): Promise<string | undefined> {

@@ -198,7 +198,9 @@ export class Consumer<At extends Place, Delivery extends Attempt> implements Log
     const { from, since, last } = this.#parts.options;
     const { signal } = this.#running;
     if (from === 'end' || (since ?? last) !== undefined) await this.#saved?.fixStart(signal);
-    return this.source.ensureCursor(signal);
+    const known = await this.source.ensureCursor(signal);
+    if ((from ?? since ?? last) === undefined) await this.#saved?.refuseReplay(known, signal);
+    return known;
   }
 
   /** Runs as a worker. Never rejects. */

@@ -16,6 +16,7 @@ import { stallMsMax } from '../timing.js';
 import type { LogDelivery } from './consume-options.js';
 import type { NamedCursor } from './cursor-commands.js';
 import { cursorTitle, missedEntries } from './cursor-commands.js';
+import { readConsumers } from './cursor-repair.js';
 import { EntryPage } from './entry-delivery.js';
 import type { Placement } from './new-cursor.js';
 import { ensureCursor, locate, recreateCursor } from './new-cursor.js';
@@ -66,6 +67,11 @@ export class LogSource implements Source<number, LogDelivery> {
 
   readCursor(signal: AbortSignal): Promise<number | undefined> {
     return readPosition(this.owner, this.cursor.name, signal);
+  }
+
+  async hasCheckpoint(signal: AbortSignal): Promise<boolean> {
+    const cursors = await readConsumers(this.owner, signal);
+    return cursors.some((each) => each.name === this.cursor.name && each.hasCheckpoint === true);
   }
 
   hold(request: () => HoldRequest<number>, signal: AbortSignal): Promise<LeaseReply<number>> {

@@ -96,6 +96,8 @@ export interface Source<At extends Place, Delivery extends Attempt> {
   recreateCursor(offset: At, signal: AbortSignal): Promise<void>;
   /** Undefined if it does not exist. */
   readCursor(signal: AbortSignal): Promise<At | undefined>;
+  /** Whether the last holder of the cursor had a checkpoint. */
+  hasCheckpoint(signal: AbortSignal): Promise<boolean>;
   /** `request` is called for each attempt. */
   hold(request: () => HoldRequest<At>, signal: AbortSignal): Promise<LeaseReply<At>>;
   /** Includes everything that was committed before the call. */

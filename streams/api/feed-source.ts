@@ -80,6 +80,10 @@ export class FeedSource implements Source<string, FeedDelivery> {
     return (await this.#state(signal)).state?.cursor.position;
   }
 
+  async hasCheckpoint(signal: AbortSignal): Promise<boolean> {
+    return (await this.#state(signal)).state?.cursor.hasCheckpoint === true;
+  }
+
   async hold(next: () => HoldRequest<string>, signal: AbortSignal): Promise<LeaseReply<string>> {
     const { clock } = this.environment;
     const { waitMs = 0, challenges = false, ...request } = next();

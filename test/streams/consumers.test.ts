@@ -223,6 +223,24 @@ test("a missing position begins at from, and 'end' means the time of the call", 
   }
 });
 
+test('a consumer that gains a checkpoint must say where it begins', async (t, world) => {
+  const [checkpoint, replica] = [new MemoryDatabase(), await world.replica()];
+  const run = (options = {}) =>
+    replica.consume({ checkpoint, follow: false, ...options }, ({ n, transaction }) =>
+      transaction.insert(n),
+    );
+  await world.write([1, 2]);
+  await replica.consume({ follow: false }, () => {});
+  await world.write([3]);
+  const error = await run().catch((refusal: unknown) => refusal);
+  t.match(error, { code: 'CONDITION_FAILED' });
+  await run({ from: /pass from: '(.+?)'/.exec(String(error))?.[1] });
+  t.same(checkpoint.rows, [3]);
+  checkpoint.clear();
+  await run();
+  t.same(checkpoint.rows, [1, 2, 3], 'a rebuild needs no option');
+});
+
 test('the holder moves its checkpoint for an operator, and no other can', async (t, world) => {
   const positions = await world.write([1, 2, 3]);
   const checkpoint = new MemoryDatabase();
