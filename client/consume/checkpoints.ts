@@ -115,13 +115,13 @@ export class SavedPosition<At extends Place> {
 
   /** Resolves when something other than this holder has changed the position. */
   async untilChanged(signal: AbortSignal): Promise<void> {
-    for (let changes = this.#changes; ; changes = this.#changes) {
+    for (;;) {
       await sleep(this.#source.environment.clock, watchMs, signal);
-      const isQuiet = (): boolean => this.#changes === changes && changes % 2 === 0;
-      if (!isQuiet()) continue;
+      const changes = this.#changes;
+      if (changes % 2 === 1) continue;
       // The next transaction reports an outage of the database.
       const position = await this.read(signal).catch(() => this.#known);
-      if (position !== this.#known && isQuiet()) return;
+      if (position !== this.#known && this.#changes === changes) return;
     }
   }
 
