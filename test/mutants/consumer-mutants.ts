@@ -34,6 +34,11 @@ export const consumerMutations: readonly Mutation[] = [
     'false',
     'Tenure',
   ]),
+  breaks(consumer, 'failed-move-releases', 'moves the cursor of a feed before its checkpoint', [
+    'position < cursor.position ? position : cursor.position',
+    'position',
+    'changed',
+  ]),
   breaks(consumer, 'trim-passes-feed', 'trims under the consumer of a feed', [
     'if (known === undefined) return enqueue(',
     'if (known === undefined) return false && enqueue(',

@@ -319,6 +319,8 @@ export const areas: readonly Area[] = [
     tests: [
       'streams/aggregates.test.js',
       'streams/append-all.test.js',
+      'streams/feed-gaps.test.js',
+      'streams/feed-index.test.js',
       'streams/shards.test.js',
       'streams/reducers.test.js',
       'streams/sessions.test.js',
@@ -514,6 +516,7 @@ export const areas: readonly Area[] = [
     mutations: embeddingMutations,
     isCore: false,
     tests: [
+      'streams/conditions.test.js',
       'streams/stored-as-given.slow.js',
       'streams/reducer-schedules.test.js',
       'server/disk/volume-lock.slow.js',
