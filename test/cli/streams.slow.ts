@@ -78,13 +78,14 @@ t.test('tail decodes the reserved log, and the default log has only entries', as
   await shell.append(['one', 'two', 'three'], '');
   await shell.lines('streams', 'append', 'orders', '{"item":"tea"}');
   const decoded = await shell.lines('tail', '--log', '_machines');
-  t.same(decoded.slice(0, 7), [
+  t.same(decoded.slice(0, 8), [
     '[streams: upgrade version=2]',
     '[streams: upgrade version=3]',
     '[streams: upgrade version=4]',
     '[streams: upgrade version=5]',
     '[streams: upgrade version=6]',
     '[streams: upgrade version=7]',
+    '[streams: upgrade version=8]',
     '[streams: create orders contentType=application/json]',
   ]);
   t.notOk(decoded.includes('three'));

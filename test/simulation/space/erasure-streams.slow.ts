@@ -229,7 +229,10 @@ t.test("a client's last append leaves no trace of a deleted stream", async (t) =
   const site = await Site.start();
   const scenario = async (): Promise<void> => {
     await site.openStreams();
-    const remote = await Streams.open(site.cluster.client('remote'), { logger: quiet });
+    const remote = await Streams.open(site.cluster.client('remote'), {
+      logger: quiet,
+      replica: false,
+    });
     await remote.create('gone', { content: [0] });
     await remote.append('gone', [1], { sequence: String(secrets[0]) });
     await (await Streams.open(site.cluster.client('other'), { logger: quiet })).delete('gone');
