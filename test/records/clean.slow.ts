@@ -16,6 +16,6 @@ t.test('the search of waiting jobs ends after as many young ones as the limit', 
   t.equal(await queue.getWaitingCount(), 2 * stepsMax);
 
   await queue.addBulk(bulkOf(2 * stepsMax).map((job) => ({ ...job, opts: { delay: hourMs } })));
-  await addOld('delayed', Date.now() + 2 * hourMs);
-  t.same(await queue.clean(hourMs, 10, 'delayed'), ['delayed']);
+  await addOld('late', Date.now() + 2 * hourMs);
+  t.same(await queue.clean(hourMs, 10, 'delayed'), ['late']);
 });
