@@ -34,7 +34,7 @@ t.test(
     const streams = await open();
     const kept = fc.oneof(
       fc.jsonValue({ maxDepth: 2 }),
-      fc.constantFrom(undefined, NaN, new Date(0), new URL('http://a/'), '\ud83d'),
+      fc.constantFrom(undefined, new Date(0), new URL('http://a/'), '\ud83d'),
       fc.constant(Object.assign(new Set([1]), { toJSON: () => [1] })),
     );
     const lost = fc.constantFrom<unknown>(
@@ -49,14 +49,18 @@ t.test(
       () => 1,
       Symbol('s'),
       1n,
+      NaN,
+      -Infinity,
+      new Date(NaN),
       { toJSON: () => new Set([1]) },
     );
     const nesting = fc.array(fc.tuple(fc.boolean(), kept), { maxLength: 3 });
     const leaf = fc.oneof(fc.tuple(kept, fc.constant(true)), fc.tuple(lost, fc.constant(false)));
-    const property = fc.asyncProperty(leaf, nesting, async ([inner, isKept], levels) => {
+    const property = fc.asyncProperty(leaf, nesting, async ([inner, isJson], levels) => {
       const wrap = (value: unknown, [isArray, other]: [boolean, unknown]): unknown =>
         isArray ? [other, value] : { other, value };
       const value = [levels.reduce(wrap, inner)];
+      const isKept = isJson && value[0] !== undefined;
       const path = await created(streams, json);
       const codes = [
         await codeOf(streams.append(path, value)),
@@ -67,6 +71,19 @@ t.test(
       assert.deepEqual(await messagesOf(streams.read(path)), expected);
     });
     await t.resolves(fc.assert(property, { numRuns }));
+  }),
+);
+
+t.test(
+  'a stale expect fails the closing of a closed stream, and its deletion',
+  simulated(async (t, { open }) => {
+    const streams = await open();
+    const { nextOffset: expect } = await streams.create('s', json);
+    await streams.append('s', [1]);
+    await streams.closeStream('s');
+    t.equal(await codeOf(streams.closeStream('s', { expect })), 'CONDITION_FAILED');
+    t.equal(await codeOf(streams.delete('s', { expect })), 'CONDITION_FAILED');
+    t.same(await messagesOf(streams.read('s')), [1]);
   }),
 );
 

@@ -77,7 +77,7 @@ t.test('a saved offset stays valid if its reader has missed nothing', async (t) 
   });
 });
 
-t.test('an interrupted move resumes after a trim of its source', async (t) => {
+t.test('an interrupted move resumes, also after a trim of its source', async (t) => {
   // Equal entries cannot be matched by their content.
   const texts = ['first', ...Array.from({ length: 10 }, () => 'same'), 'last'];
   const fill = (log: MixedLog): void => {
@@ -93,8 +93,9 @@ t.test('an interrupted move resumes after a trim of its source', async (t) => {
     await interrupted;
     const copied = (await textsIn(target)).length;
     t.ok(copied < texts.length);
-    const uncopied = (await collect(client.read()))[copied];
-    await client.trim(uncopied?.offset ?? 0);
+    // The source keeps two entries that the target has already.
+    const kept = (await collect(client.read()))[copied - 2];
+    await client.trim(kept?.offset ?? 0);
     t.notOk((await textsIn(client)).includes('first'), 'the copy is the only one');
     await erase(moving);
     t.same([await textsIn(target), await textsIn(client)], [texts, []]);
