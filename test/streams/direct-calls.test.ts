@@ -170,7 +170,7 @@ t.test(
     t.equal(await textOf(a.read('s')), 'a\ufffd', 'a finite read withholds nothing');
     await pause(12_000);
     await a.append('s', Buffer.from('a€').subarray(2));
-    await t.rejects(Reflect.apply(a.close, a, ['s']), {
+    await t.rejects((a as { close(path: string): Promise<void> }).close('s'), {
       code: 'INVALID_ARGUMENT',
       message: /use closeStream/,
     });
