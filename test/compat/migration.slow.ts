@@ -95,6 +95,9 @@ t.test('an archive is restored to before, during and after the migration', async
     });
   });
   await rm(machines);
+  // A slow node saves a cut before it creates the new log, and a restore would return to that.
+  for (const name of await readdir(join(root, 'archive'), { recursive: true }))
+    if (/(^|\/)cut$/.test(name)) await rm(join(root, 'archive', name), { recursive: true });
   t.match(await restore(archive), {
     stderr: 'no complete copy of log _machines',
     entries: /^first,second,during$/,
