@@ -7,6 +7,7 @@ import { salvage } from '../../cli/commands/salvage/salvage-logs.js';
 import { Machine, Node, open } from '../../index.js';
 import { StoreFailure } from '../../machine/failures.js';
 import { toDiskError } from '../../server/disk/system-errors.js';
+import { freePorts } from '../support/host-process.js';
 import { temporaryDirectory } from '../support/temporary.js';
 import { add } from '../machine/machine-fixture.js';
 
@@ -95,7 +96,8 @@ t.test('under another name, the first advice keeps the data', async (t) => {
   const first = await start(options.directory);
   await first.keys.set('kept', 1);
   await first.close();
-  const pods = { 'app-0': '127.0.0.1:1', 'app-1': '127.0.0.1:2', 'app-2': '127.0.0.1:3' };
+  const [port] = await freePorts(1);
+  const pods = { 'app-0': `127.0.0.1:${port}`, 'app-1': '127.0.0.1:2', 'app-2': '127.0.0.1:3' };
   const asPod = { ...options, id: 'app-0', peers: pods };
   const keepsId = { code: 'WRONG_NODE', message: /^(?:(?!aside).)*to keep its data.*LOGLOG_ID=n1/ };
   await t.rejects(open({ ...asPod, handleSignals: false }), keepsId);
