@@ -2,8 +2,11 @@
 import type * as Wire from './messages.js';
 import type { Sparse } from './wire.js';
 
-/** A node reads a message of this size without waiting for memory, so no request blocks those behind it. */
-export const relayMessageBytesMax = 4096;
+/** A node reads a request of this size without waiting for memory, because a status or a renewal is needed most when there is none. */
+export const smallMessageBytesMax = 4096;
+
+/** A message above `smallMessageBytesMax` may wait for memory, and then blocks those behind it on its stream. */
+export const relayMessageBytesMax = 64 * 1024;
 
 /** Longer replies are sent in pieces, between which other replies pass. */
 export const relayPieceBytesMax = 32 * 1024;

@@ -15,7 +15,7 @@ import type { TraceHeader } from '../../proto/messages.js';
 import type { RelayReply, RelayRequest } from '../../proto/relay.js';
 import { relayBytesMax } from '../../proto/relay.js';
 import type { RelayStreamReply, RelayStreamRequest } from '../../proto/relay-stream.js';
-import { relayMessageBytesMax, streamedCallsMax } from '../../proto/relay-stream.js';
+import { smallMessageBytesMax, streamedCallsMax } from '../../proto/relay-stream.js';
 import type { MessageStream, StreamHandlers } from './remote-service.js';
 import type { Clock } from '../../common/clock.js';
 
@@ -24,7 +24,7 @@ const callFramingBytes = 32;
 const headerFramingBytes = 12;
 const idBytes = 10;
 
-const cancellationsPerMessageMax = Math.floor(relayMessageBytesMax / idBytes);
+const cancellationsPerMessageMax = Math.floor(smallMessageBytesMax / idBytes);
 
 /** The event loop counts as busy unless a write has begun and ended within this time. */
 const quickTurnMsMax = 50;
@@ -42,6 +42,13 @@ export interface RelayCarrier {
   open(handlers: StreamHandlers, token: string | undefined): RelayMessages;
   /** Called when a call on the stream begins. The result is called when it ends. */
   track?(): (ending: CallEnding) => void;
+}
+
+export interface SizedCall {
+  readonly request: RelayRequest;
+  readonly trace: TraceHeader[];
+  /** An upper bound of the call's share of a message. */
+  readonly bytes: number;
 }
 
 interface PendingCall {
@@ -62,6 +69,7 @@ export class RelayStream {
   wasServed = false;
   readonly #carrier: RelayCarrier;
   readonly #clock: Pick<Clock, 'monotonicMs'>;
+  readonly #messageBytesMax: number;
   readonly #messages: RelayMessages;
   readonly #calls = new Map<number, PendingCall>();
   #state: 'opening' | 'open' | 'draining' | 'closed' = 'opening';
@@ -75,7 +83,13 @@ export class RelayStream {
   /** When the last completed write began. */
   #sentStartMs = -Infinity;
 
-  constructor(carrier: RelayCarrier, token: string | undefined, clock: Pick<Clock, 'monotonicMs'>) {
+  constructor(
+    carrier: RelayCarrier,
+    token: string | undefined,
+    clock: Pick<Clock, 'monotonicMs'>,
+    messageBytesMax: number,
+  ) {
+    this.#messageBytesMax = messageBytesMax;
     this.#clock = clock;
     this.token = token;
     this.#carrier = carrier;
@@ -88,14 +102,16 @@ export class RelayStream {
   }
 
   /** Returns undefined if the stream does not take the call. */
-  offer(request: RelayRequest, signal: AbortSignal): Promise<RelayReply> | undefined {
+  offer(
+    { request, trace, bytes }: SizedCall,
+    signal: AbortSignal,
+  ): Promise<RelayReply> | undefined {
     if (this.#state !== 'open' || this.#calls.size >= streamedCallsMax || signal.aborted)
       return undefined;
     if (this.#isWriting && this.#clock.monotonicMs() - this.#sentStartMs > quickTurnMsMax)
       return undefined;
-    const trace = currentTrace();
-    const unsentBytes = this.#unsentBytes + encodedBytes(request, trace);
-    if (unsentBytes > relayMessageBytesMax) return undefined;
+    const unsentBytes = this.#unsentBytes + bytes;
+    if (unsentBytes > this.#messageBytesMax) return undefined;
     this.#unsentBytes = unsentBytes;
     return new Promise((resolve, reject) => {
       const call: PendingCall = {
@@ -201,6 +217,11 @@ export class RelayStream {
     call.onEnd?.(ending);
     if (this.#state === 'draining') this.drain();
   }
+}
+
+export function sizedCall(request: RelayRequest): SizedCall {
+  const trace = currentTrace();
+  return { request, trace, bytes: encodedBytes(request, trace) };
 }
 
 function currentTrace(): TraceHeader[] {

@@ -37,10 +37,19 @@ const replies = message('RelayStreamResponse');
 const burstMsMax = 100;
 const burstPiecesMax = 32;
 
+/** A payload is a view, so a message stays in memory until the last of its calls has ended. */
+interface HeldMessage {
+  readonly bytes: number;
+  readonly memory: Lease | undefined;
+  calls: number;
+}
+
 interface AcceptedCall {
   readonly id: number;
   readonly controller: AbortController;
-  readonly requestMemory: Lease | undefined;
+  readonly held: HeldMessage;
+  /** The call's own share of the memory of its message. */
+  readonly bytes: number;
   replyMemory: Lease | undefined;
 }
 
@@ -88,13 +97,14 @@ export class RelayStreamCall {
     try {
       const { cancelled, calls } = requests.decode(bytes);
       for (const id of cancelled) this.#cancel(id);
-      for (const call of calls) this.#accept(call, bytes.length);
+      const held = { bytes: bytes.length, memory: this.#connection?.memory.lease(), calls: 0 };
+      for (const call of calls) this.#accept(call, held);
     } catch (error) {
       this.#fail(error);
     }
   }
 
-  #accept(request: Wire.StreamedCall, messageBytes: number): void {
+  #accept(request: Wire.StreamedCall, held: HeldMessage): void {
     if (this.#calls.size >= streamedCallsMax) this.#drain();
     if (this.#stream.queuedMessages >= queuedRepliesMax) this.#drain();
     if (this.#state !== 'open') return;
@@ -102,11 +112,11 @@ export class RelayStreamCall {
     if (id <= this.#lastId)
       throw malformed(`call ids must increase, got ${id} after ${this.#lastId}`);
     this.#lastId = id;
-    // The payload is a view, which keeps its whole message in memory.
-    const requestMemory = this.#connection?.memory.lease();
-    requestMemory?.resize(messageOverheadBytes + messageBytes + request.payload.length);
-    requestMemory?.park();
-    const call = { id, controller: new AbortController(), requestMemory, replyMemory: undefined };
+    const bytes = messageOverheadBytes + request.payload.length;
+    held.calls += 1;
+    held.memory?.resize(bytes + (held.calls === 1 ? held.bytes : held.memory.bytes));
+    held.memory?.park();
+    const call = { id, controller: new AbortController(), held, bytes, replyMemory: undefined };
     this.#calls.set(id, call);
     if (this.#calls.size === 1) this.#connection?.setIdle(false);
     void this.#answer(call, request);
@@ -190,7 +200,9 @@ export class RelayStreamCall {
 
   #remove(call: AcceptedCall): void {
     this.#calls.delete(call.id);
-    call.requestMemory?.release();
+    const { held } = call;
+    held.calls -= 1;
+    held.memory?.resize(held.calls === 0 ? 0 : held.memory.bytes - call.bytes);
     call.replyMemory?.release();
     if (this.#calls.size > 0) return;
     this.#connection?.setIdle(true);

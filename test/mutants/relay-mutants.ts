@@ -23,7 +23,7 @@ export const relayMutations: readonly Mutation[] = [
     'RelayStream',
   ]),
   breaks('rights are asked for', 'relay-keeps-token', 'ignores a renewed token', [
-    'this.#stream?.token !== token',
+    'lane.stream?.token !== token',
     'false',
     'RelayCalls',
   ]),
@@ -42,11 +42,15 @@ export const relayMutations: readonly Mutation[] = [
     'relay-keeps-memory',
     'never releases the memory of a reply',
     [
-      'call.requestMemory?.release(); call.replyMemory?.release();',
-      'call.requestMemory?.release();',
+      'call.replyMemory?.release(); if (this.#calls.size > 0) return;',
+      'if (this.#calls.size > 0) return;',
       'RelayStreamCall',
     ],
   ),
+  breaks('nobody waits for the slow', 'relay-one-lane', 'queues small calls behind large ones', [
+    'call.bytes > smallMessageBytesMax ? this.#large : this.#small',
+    'this.#large',
+  ]),
   breaks('nobody waits for the slow', 'relay-idle-writer', 'counts an idle stream as a writer', [
     'this.#connection?.setIdle(true);',
     '',

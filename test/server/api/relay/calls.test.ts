@@ -4,7 +4,11 @@ import t from 'tap';
 import { systemClock } from '../../../../common/system.js';
 import { LogLogError } from '../../../../proto/errors.js';
 import { relayBytesMax } from '../../../../proto/relay.js';
-import { relayMessageBytesMax, streamedCallsMax } from '../../../../proto/relay-stream.js';
+import {
+  relayMessageBytesMax,
+  smallMessageBytesMax,
+  streamedCallsMax,
+} from '../../../../proto/relay-stream.js';
 import { audience, hashOf, issuer, startGuarded } from '../../access/access-fixture.js';
 import { until } from '../grpc-fixture.js';
 import { conditionFailed } from '../recording-service.js';
@@ -19,19 +23,42 @@ import {
 } from './fixture.js';
 
 const reply = { payload: Buffer.from('reply') };
+const large = 'x'.repeat(smallMessageBytesMax);
 const aborted = new LogLogError('CANCELLED', 'aborted by the test');
 
-t.test('small calls share a stream, and large ones are unary', async (t) => {
+t.test('calls of up to 64 KiB share streams, and larger ones are unary', async (t) => {
   const { connect, counts } = await serveEcho(t);
   const api = await connect();
   const texts = Array.from({ length: 50 }, (_, index) => `call ${index}`);
   t.strictSame(await Promise.all(texts.map((text) => echo(api, text))), texts);
   t.equal(counts.grpcCalls, 0);
-  for (const less of [37, 36, 35, 0]) {
-    const text = 'x'.repeat(relayMessageBytesMax - less);
-    t.equal(await echo(api, text), text);
-  }
+  await openRelayStream(api, large);
+  counts.grpcCalls = 0;
+  for (const bytes of [smallMessageBytesMax, relayMessageBytesMax])
+    for (const less of [37, 36, 35, 0]) {
+      const text = 'x'.repeat(bytes - less);
+      t.equal(await echo(api, text), text);
+    }
   t.equal(counts.grpcCalls, 2);
+});
+
+t.test('small calls pass a large one that waits for memory', async (t) => {
+  const { connect, counts, service, untilHeld } = await serveEcho(t);
+  const api = await connect();
+  await openRelayStream(api, large);
+  const held = [hold(api), hold(api), hold(api)];
+  await untilHeld(3);
+  // The third reservation does not fit, and every later one queues behind it.
+  const waits = service.held.map(({ waitForCapacity }) => waitForCapacity?.());
+  t.strictSame(waits.map(Boolean), [false, false, true]);
+  counts.grpcCalls = service.echoed.length = 0;
+  const waiting = echo(api, large);
+  for (let count = 0; count < 5; count += 1) await echo(api, 'renewal');
+  t.strictSame(service.echoed, Array(5).fill('renewal'));
+  for (const call of service.held) call.resolve(reply);
+  await Promise.all(held);
+  t.equal(await waiting, large);
+  t.equal(counts.grpcCalls, 0);
 });
 
 t.test('a call fails or is aborted without harm to the others', async (t) => {

@@ -46,8 +46,8 @@ export function hold(api: RelayService, signal = never()): Promise<RelayReply> {
 }
 
 /** The first call opens the stream, whose greeting arrives during the next two round trips. */
-export async function openRelayStream(api: RelayService): Promise<void> {
-  for (let count = 0; count < 3; count += 1) await echo(api, '');
+export async function openRelayStream(api: RelayService, text = ''): Promise<void> {
+  for (let count = 0; count < 3; count += 1) await echo(api, text);
 }
 
 export async function serveEcho(t: Test, options: { connectionsMax?: number } = {}) {

@@ -21,7 +21,7 @@ const inputs: readonly (readonly [string, Buffer, RegExp])[] = [
     grpcMessage(Buffer.from('0a0a20ffffffffffffffff7f', 'hex')),
     /must be an integer/,
   ],
-  ['too long', grpcMessage(Buffer.alloc(0), relayMessageBytesMax + 1), /at most 4096 bytes/],
+  ['too long', grpcMessage(Buffer.alloc(0), relayMessageBytesMax + 1), /at most 65536 bytes/],
   ['compressed', Buffer.from([1, 0, 0, 0, 0]), /compressed/],
   ['truncated', callOf(6).subarray(0, 8), /ended within a message/],
 ];

@@ -75,6 +75,17 @@ t.test('each call holds memory until it ends', async (t) => {
   t.equal(budget.usedBytes, 0);
 });
 
+t.test('a message is counted once, until the last of its calls ends', async (t) => {
+  const { budget, send } = serverSide();
+  const ids = Array.from({ length: 500 }, (_, index) => index + 1);
+  send({ calls: ids.map((id) => ({ id, service: 'hold', payload: Buffer.alloc(100) })) });
+  t.ok(budget.usedBytes < 2 ** 19, `${budget.usedBytes} bytes`);
+  send({ cancelled: ids.slice(1) });
+  t.equal(Math.floor(budget.usedBytes / 10_000), 5);
+  send({ cancelled: [1] });
+  t.equal(budget.usedBytes, 0);
+});
+
 t.test('a fast link queues many pieces of a reply, and a slow link one', async (t) => {
   const { held, stream, call } = serverSide();
   call(1);
