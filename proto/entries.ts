@@ -54,7 +54,15 @@ const sharedCopyBytes = 2 ** 12;
 /** A batch's first small entry begins at a multiple of this in its copy, so that any typed array can view it. */
 const copyAlignment = 8;
 
+/** The class of `subarray`'s results. Unlike `Buffer.from`, it makes no native call to find the type of its argument. */
+const BufferView = Reflect.get(Buffer, Symbol.species) as new (
+  memory: ArrayBufferLike,
+  at: number,
+  length: number,
+) => Buffer;
+
 const noBytes: Buffer = Buffer.alloc(0);
+const noTime = new Date(0);
 
 /** An entry of the log, as `client.read` yields it. */
 export interface Entry {
@@ -79,28 +87,24 @@ export interface Entry {
 /** An entry of a batch whose log is unknown. */
 export type StoredEntry = Omit<Entry, 'position'>;
 
-/** Holds its proof as two small integers, which need no allocation and keep no page in memory. */
 class LogEntry implements Entry {
   declare readonly offset: number;
   declare readonly end: number;
   declare readonly time: Date;
   declare readonly data: Buffer;
-  readonly #logId: string;
-  readonly #proofHigh: number;
-  readonly #proofLow: number;
+  readonly #batch: EnteredBatch;
 
   constructor(offset: number, end: number, data: Buffer, batch: EnteredBatch) {
     this.offset = offset;
     this.end = end;
     this.time = batch.time;
     this.data = data;
-    this.#logId = batch.logId;
-    this.#proofHigh = batch.proofHigh;
-    this.#proofLow = batch.proofLow;
+    this.#batch = batch;
   }
 
   get position(): string {
-    return formatPosition(this.#logId, this.end, proofOfWords(this.#proofHigh, this.#proofLow));
+    const { logId, proofHigh, proofLow } = this.#batch;
+    return formatPosition(logId, this.end, proofOfWords(proofHigh, proofLow));
   }
 
   toJSON(): object {
@@ -109,12 +113,12 @@ class LogEntry implements Entry {
   }
 }
 
-/** What the entries of one batch share. */
+/** What the entries of one batch share. The proof is two small integers, which need no allocation and keep no page in memory. */
 interface EnteredBatch {
   readonly logId: string;
-  time: Date;
-  proofHigh: number;
-  proofLow: number;
+  readonly time: Date;
+  readonly proofHigh: number;
+  readonly proofLow: number;
 }
 
 /** For an entry whose batch is gone. Its position sorts correctly, but the log rejects it. */
@@ -137,7 +141,7 @@ export class Entries implements Iterable<Entry>, Iterator<Entry, undefined> {
   readonly #bytes: Buffer;
   readonly #base: number;
   readonly #from: number;
-  readonly #batch: EnteredBatch;
+  #batch: EnteredBatch;
   #at = 0;
   #bodyEnd = 0;
   #copy: Buffer = noBytes;
@@ -152,21 +156,19 @@ export class Entries implements Iterable<Entry>, Iterator<Entry, undefined> {
     this.#bytes = bytes;
     this.#base = base;
     this.#from = from;
-    this.#batch = { logId, time: new Date(0), proofHigh: 0, proofLow: 0 };
+    this.#batch = { logId, time: noTime, proofHigh: 0, proofLow: 0 };
   }
 
   /** Continues with the current batch of a reader of the same bytes, which lies after the previous one. */
   enter(batch: BatchReader): void {
-    this.enterBody(batch.bodyAt, batch.endAt, batch.timeMs);
-    this.#batch.proofHigh = batch.chainWord(0);
-    this.#batch.proofLow = batch.chainWord(1);
+    this.enterBody(batch.bodyAt, batch.endAt, batch.timeMs, batch.chainWord(0), batch.chainWord(1));
   }
 
-  /** Like `enter`, but the entries get no valid position. */
-  enterBody(bodyAt: number, bodyEnd: number, timeMs: number): void {
+  /** Without a proof, the entries get no valid position. */
+  enterBody(bodyAt: number, bodyEnd: number, timeMs: number, proofHigh = 0, proofLow = 0): void {
     this.#at = bodyAt;
     this.#bodyEnd = bodyEnd;
-    this.#batch.time = new Date(timeMs);
+    this.#batch = { logId: this.#batch.logId, time: new Date(timeMs), proofHigh, proofLow };
   }
 
   [Symbol.iterator](): this {
@@ -193,7 +195,7 @@ export class Entries implements Iterable<Entry>, Iterator<Entry, undefined> {
   #copied(from: number): Buffer {
     // A copy is empty after the caller has transferred an entry's buffer to another thread.
     if (this.#at > this.#copyEnd || this.#copy.length === 0) this.#copyBody(from);
-    return Buffer.from(this.#copyMemory, from - this.#copyAt, this.#at - from);
+    return new BufferView(this.#copyMemory, from - this.#copyAt, this.#at - from);
   }
 
   /** Copies the body from this position on, behind the previous part if it fits there. */
