@@ -30,16 +30,23 @@ export function batchOf(appends: readonly BatchedAppend[]): BatchCommand {
 }
 
 export function appendsIn({ settings, items }: BatchCommand, payload: Buffer): BatchedAppend[] {
+  // Copying an object that has all its fields is several times as fast as adding fields to one.
+  const templates = settings.map((own): AppendCommand => ({
+    op: 'append',
+    path: '',
+    slot: undefined,
+    ...own,
+  }));
   let end = 0;
   return items.map(([path, length, index, slot]) => {
-    const own = settings[index];
+    const template = templates[index];
     end += length;
     assert(
-      own !== undefined && length >= 0 && end <= payload.length,
+      template !== undefined && length >= 0 && end <= payload.length,
       'a batch has the appends that it lists',
     );
     return {
-      command: { op: 'append', path, slot, ...own },
+      command: { ...template, path, slot },
       bytes: payload.subarray(end - length, end),
     };
   });
