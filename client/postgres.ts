@@ -1,5 +1,7 @@
 /** `@loglog/loglog/postgres`: a checkpoint in PostgreSQL. It uses the application's `pg` pool, and imports no driver. */
+import { Writable } from 'node:stream';
 import { crc32 } from 'node:zlib';
+import { untilAborted } from '../common/call-scope.js';
 import { shown } from '../common/option-types.js';
 import { LogLogError } from '../proto/errors.js';
 import type { Checkpoint, CheckpointKey } from './consume/consume-options.js';
@@ -42,6 +44,12 @@ const quoted =
 const transactionControl =
   /(?:^|;)\s*(BEGIN|(?:START|PREPARE)\s+TRANSACTION|COMMIT|END|ABORT|ROLLBACK(?!\s+(?:\w+\s+)?TO\b))\b/i;
 
+/** Matches every query that `transactionControl` can match, without the cost of removing its quoted parts. */
+const controlWord = /\b(?:BEGIN|TRANSACTION|COMMIT|END|ABORT|ROLLBACK)\b/i;
+
+/** So many queries share one write to the socket. The server runs them while the handler produces the next ones. */
+const queriesPerWrite = 64;
+
 const guardedPools = new WeakSet<object>();
 
 /** A query reports the loss of its connection too. An error event without a listener would end the process. */
@@ -70,12 +78,12 @@ export function postgresCheckpoint<Client extends Connection>(
   guardedPools.add(pool);
   return {
     read: (key) => read(pool, key),
-    async transact(key, expected, work) {
+    async transact(key, expected, work, signal) {
       const client = await pool.connect();
       let isReusable = false;
       client.on('error', ignore);
       try {
-        const isCommitted = await transact(client, key, expected, () => lend(client, work));
+        const isCommitted = await transact(client, key, expected, () => lend(client, work, signal));
         isReusable = true;
         return isCommitted;
       } finally {
@@ -96,13 +104,15 @@ export function postgresCheckpoint<Client extends Connection>(
 async function lend<Client extends Connection>(
   client: Client,
   work: (transaction: Client) => Promise<string>,
+  signal: AbortSignal | undefined,
 ): Promise<string> {
+  const beforeQuery = writeCombiner(client);
   let isOver = false;
   /** Fails the attempt even if the handler catches it, because a query was lost without aborting the transaction. */
   let refusal: unknown;
   /** The server's first error since the last success. Only a rollback to a savepoint can succeed after it. */
   let failure: unknown;
-  let settled: Promise<void> | undefined;
+  let settled = Promise.resolve();
   const onSuccess = (): void => void (failure = undefined);
   const onError = (error: unknown): void => {
     if ('severity' in Object(error)) failure ??= error;
@@ -111,10 +121,11 @@ async function lend<Client extends Connection>(
   const query: Connection['query'] = (...call) => {
     const text: unknown = Reflect.get(Object(call[0]), 'text') ?? call[0];
     const command =
-      typeof text === 'string'
+      typeof text === 'string' && controlWord.test(text)
         ? transactionControl.exec(text.replace(quoted, ' '))?.[1]
         : undefined;
     if (command === undefined && !isOver) {
+      beforeQuery();
       const result = client.query(...call);
       // A cursor, or a query with a callback, has no promise.
       if (result instanceof Promise) settled = result.then(onSuccess, onError);
@@ -135,12 +146,35 @@ async function lend<Client extends Connection>(
   try {
     const position = await work(view);
     isOver = true;
-    await settled;
+    await (signal === undefined ? settled : untilAborted(settled, signal));
     if ((refusal ?? failure) !== undefined) throw refusal ?? failure;
     return position;
   } finally {
     isOver = true;
   }
+}
+
+/**
+ * Returns a function to call before each query. `pg` makes a system call for each, which costs as much as the rest of the query. With
+ * `pipeline: true`, the queries of one turn of the event loop can share them.
+ */
+function writeCombiner(client: object): () => void {
+  const { pipeline, connection } = client as {
+    pipeline?: boolean;
+    connection?: { stream?: unknown };
+  };
+  const socket = connection?.stream;
+  if (pipeline !== true || !(socket instanceof Writable)) return ignore;
+  let count = 0;
+  const endTurn = (): void => {
+    count = 0;
+    socket.uncork();
+  };
+  return () => {
+    if (count === 0) process.nextTick(endTurn);
+    else if (count % queriesPerWrite === 0) socket.uncork();
+    if (count++ % queriesPerWrite === 0) socket.cork();
+  };
 }
 
 async function read(

@@ -34,7 +34,7 @@ export class SavedPosition<At extends Place> {
   /** Throws if the cursor has passed entries without a checkpoint, because a missing position would apply them again. */
   async refuseReplay({ offset, end }: KnownCursor<At>, signal: AbortSignal): Promise<void> {
     const source = this.#source;
-    if (await source.hasCheckpoint(signal)) return;
+    if ((await source.readReport(signal))?.hasCheckpoint === true) return;
     const start = await source.resolve(await source.positionOf(undefined, signal), signal);
     const isAtStart = await source.hasReached(start.offset, offset < end ? offset : end, signal);
     if (isAtStart || (await this.read(signal)) !== undefined) return;
@@ -67,12 +67,25 @@ export class SavedPosition<At extends Place> {
     );
   }
 
+  /** Throws unless the consumer can continue at a position that `read` has returned. */
+  async resolve(position: string, signal: AbortSignal): Promise<Mark<At>> {
+    try {
+      return await this.#source.resolve(position, signal);
+    } catch (error) {
+      if (!(error instanceof LogLogError) || error.code !== 'WRONG_CLUSTER') throw error;
+      const message =
+        `the checkpoint of ${cursorTitle(this.#source.cursor)} was saved by a replica of another cluster, and one that starts with an empty data directory is a new cluster; ` +
+        "check the addresses and data directory of every replica. If this replica's are right, stop the other one, and then rebuild: empty the derived tables and delete the position in one transaction";
+      throw new LogLogError('WRONG_CLUSTER', message, { cause: error });
+    }
+  }
+
   /** Returns where the holder continues, and first creates a missing position. */
   async load(signal: AbortSignal): Promise<Mark<At>> {
     for (;;) {
       this.#changes += 2;
       const position = (this.#known = await this.read(signal));
-      if (position !== undefined) return this.#source.resolve(position, signal);
+      if (position !== undefined) return this.resolve(position, signal);
       const first = this.#initial ?? (await this.#source.positionOf(undefined, signal));
       await this.transact(async () => first, signal);
     }
@@ -88,7 +101,9 @@ export class SavedPosition<At extends Place> {
       (position = await work(transaction));
     this.#changes += 1;
     try {
-      const running = Promise.resolve(this.#checkpoint.transact(this.#key, this.#known, run));
+      const running = Promise.resolve(
+        this.#checkpoint.transact(this.#key, this.#known, run, signal),
+      );
       const isCommitted: unknown = await untilAborted(running, signal);
       if (isCommitted === false) return false;
       if (isCommitted !== true || position === undefined)

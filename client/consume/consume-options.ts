@@ -46,11 +46,13 @@ export interface Checkpoint<Transaction> {
    * Begins a transaction that excludes other changes of the position. If that is not `expected`, it returns false. Otherwise it
    * awaits `work`, saves the position that `work` returns, commits, and returns true. After any error, it rolls back and throws.
    * An aborted handler may still be running then, so the transaction must refuse further statements.
+   * Once `signal` is aborted, the consumer no longer waits for the result, and the transaction should roll back.
    */
   transact(
     key: CheckpointKey,
     expected: string | undefined,
     work: (transaction: Transaction) => Promise<string>,
+    signal?: AbortSignal,
   ): Promise<boolean>;
 }
 

@@ -35,6 +35,7 @@ import { cursorCommand, cursorTitle } from './cursor-commands.js';
 import { CursorLease } from './cursor-lease.js';
 import type { JoinGroup } from './deliveries.js';
 import { FailedAttempt } from './deliveries.js';
+import { holderWatch } from './holder-watch.js';
 import { Progress } from './progress.js';
 import { renew } from './renewals.js';
 import { deliver } from './retries.js';
@@ -242,6 +243,7 @@ export class Consumer<At extends Place, Delivery extends Attempt> implements Log
     // A script that finds nothing to do writes nothing. A command is refused even then.
     const isSettled = start.offset >= start.end && start.hasFailure !== true;
     if (command === undefined && isSettled && (await isDone(start.offset))) return undefined;
+    const checkHolder = holderWatch(this.source, scriptFailuresMax, this.#report);
     let known = start;
     for (let waitMs = 0; ; waitMs = this.isAwaited ? slowCheckMs : idleCheckMs) {
       const reply = await this.#tryToAcquire(waitMs);
@@ -258,6 +260,7 @@ export class Consumer<At extends Place, Delivery extends Attempt> implements Log
       // A holder that this leader has not heard from may have crashed before the node started.
       if (command !== undefined && holder?.process !== undefined) throw this.#held(holder);
       if (await isDone(offset)) return undefined;
+      if (options.follow === false && holder !== undefined) await checkHolder(holder, signal);
     }
   }
 

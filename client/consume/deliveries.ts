@@ -5,7 +5,7 @@
  * With a checkpoint, consecutive entries share a transaction. If that fails, smaller ones follow until one entry fails alone.
  */
 import { deferred, reasonOf, Scope, untilAborted } from '../../common/call-scope.js';
-import type { Clock } from '../../common/clock.js';
+import type { Clock, Timer } from '../../common/clock.js';
 import { formatElapsed } from '../../common/wording.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { SavedPosition } from './checkpoints.js';
@@ -157,9 +157,7 @@ export class Deliveries<At extends Place, Delivery extends Attempt> {
       const group = { first, last: first, count: 0, hasRun: false };
       tenure.handling = first.offset;
       try {
-        const work = (transaction: unknown): Promise<string> =>
-          this.#fill(group, page, transaction, signal);
-        if (!(await saved.transact(work, signal))) return false;
+        if (!(await this.#transact(group, page, saved))) return false;
       } catch (error) {
         const { last, count, hasRun } = group;
         if (count === 0) throw new FailedAttempt(error);
@@ -172,6 +170,30 @@ export class Deliveries<At extends Place, Delivery extends Attempt> {
       tenure.complete(group.last);
     }
     return true;
+  }
+
+  /** The commit has `attemptMs` too, because it waits for the queries that the handler has not awaited. */
+  async #transact(
+    group: Group<Pending<At, Delivery>>,
+    page: PendingPage<At, Delivery>,
+    saved: SavedPosition<At>,
+  ): Promise<boolean> {
+    const { attemptMs } = this.#parts;
+    const scope = new Scope(this.#clock, 'the transaction', {}, this.#tenure.signal);
+    const { signal } = scope;
+    let timer: Timer | undefined;
+    const work = async (transaction: unknown): Promise<string> => {
+      const position = await untilAborted(this.#fill(group, page, transaction, signal), signal);
+      if (attemptMs !== undefined)
+        timer = this.#clock.after(attemptMs, () => scope.abort(overdue('transaction', attemptMs)));
+      return position;
+    };
+    try {
+      return await saved.transact(work, signal);
+    } finally {
+      timer?.cancel();
+      scope.end();
+    }
   }
 
   /** Handles the entries of one transaction, and returns the position after them. */
@@ -192,12 +214,12 @@ export class Deliveries<At extends Place, Delivery extends Attempt> {
       if (item.isEntry) {
         const attempt = (group.count += 1) === 1 ? tenure.begin(item) : 1;
         tenure.handling = item.offset;
-        await untilAborted(Promise.resolve(this.#call(item, attempt, transaction)), signal);
+        await this.#call(item, attempt, transaction);
+        signal.throwIfAborted();
       }
       const isFull = group.count >= entriesMax || this.#clock.monotonicMs() >= endMs;
       item = isFull || this.#isStopped ? undefined : page.next();
     }
-    signal.throwIfAborted();
     group.hasRun = true;
     return group.last.position;
   }
@@ -218,8 +240,7 @@ export class Deliveries<At extends Place, Delivery extends Attempt> {
     const scope = new Scope(this.#clock, 'the attempt', {}, this.#tenure.signal);
     const late = deferred<never>();
     const timer = this.#clock.after(attemptMs, () => {
-      const message = `the handler has not finished within attemptMs (${formatElapsed(attemptMs)})`;
-      const error = new LogLogError('DEADLINE', message);
+      const error = overdue('handler', attemptMs);
       late.reject(error);
       scope.abort(error);
     });
@@ -255,4 +276,9 @@ export class Deliveries<At extends Place, Delivery extends Attempt> {
     if (signal.aborted) throw reasonOf(signal);
     this.#turnEndMs = this.#clock.monotonicMs() + turnMsMax;
   }
+}
+
+function overdue(subject: 'handler' | 'transaction', attemptMs: number): LogLogError {
+  const message = `the ${subject} has not finished within attemptMs (${formatElapsed(attemptMs)})`;
+  return new LogLogError('DEADLINE', message);
 }

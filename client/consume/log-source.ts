@@ -21,6 +21,7 @@ import { EntryPage } from './entry-delivery.js';
 import type { Placement } from './new-cursor.js';
 import { ensureCursor, locate, recreateCursor } from './new-cursor.js';
 import type {
+  HolderReport,
   HoldRequest,
   KnownCursor,
   LeaseReply,
@@ -69,9 +70,9 @@ export class LogSource implements Source<number, LogDelivery> {
     return readPosition(this.owner, this.cursor.name, signal);
   }
 
-  async hasCheckpoint(signal: AbortSignal): Promise<boolean> {
+  async readReport(signal: AbortSignal): Promise<HolderReport<number> | undefined> {
     const cursors = await readConsumers(this.owner, signal);
-    return cursors.some((each) => each.name === this.cursor.name && each.hasCheckpoint === true);
+    return cursors.find(({ name }) => name === this.cursor.name);
   }
 
   hold(request: () => HoldRequest<number>, signal: AbortSignal): Promise<LeaseReply<number>> {

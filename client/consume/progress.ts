@@ -93,7 +93,7 @@ export class Progress<At extends Place> {
       const { offset } =
         this.#saved === undefined
           ? { offset: place as At }
-          : await source.resolve(String(place), signal);
+          : await this.#saved.resolve(String(place), signal);
       return await source.hasReached(offset, end, signal);
     } catch (error) {
       throw source.explained(asLogLogError(error));

@@ -1,6 +1,10 @@
 /** What a consumer reads, and where it keeps its cursor: a log (log-source.ts) or a feed (streams/api/feed-source.ts). */
 import type { ChainPoint } from '../../proto/chain-point.js';
-import type { HoldCursorReply, HoldCursorRequest } from '../../proto/cursor-lease.js';
+import type {
+  ConsumerFailure,
+  HoldCursorReply,
+  HoldCursorRequest,
+} from '../../proto/cursor-lease.js';
 import type { LogLogError } from '../../proto/errors.js';
 import type { Environment } from '../cluster/cluster-view.js';
 import type { NamedCursor } from './cursor-commands.js';
@@ -80,6 +84,12 @@ export interface KnownCursor<At extends Place> extends SourceEnd<At> {
   readonly hasFailure?: boolean;
 }
 
+/** What the current or last holder of a cursor has reported. */
+export interface HolderReport<At extends Place> {
+  readonly hasCheckpoint?: boolean | undefined;
+  readonly failure?: ConsumerFailure<At> | undefined;
+}
+
 /** Every call is repeated through outages until its signal is aborted. */
 export interface Source<At extends Place, Delivery extends Attempt> {
   readonly environment: Environment;
@@ -96,8 +106,8 @@ export interface Source<At extends Place, Delivery extends Attempt> {
   recreateCursor(offset: At, signal: AbortSignal): Promise<void>;
   /** Undefined if it does not exist. */
   readCursor(signal: AbortSignal): Promise<At | undefined>;
-  /** Whether the last holder of the cursor had a checkpoint. */
-  hasCheckpoint(signal: AbortSignal): Promise<boolean>;
+  /** Undefined if the cursor does not exist. */
+  readReport(signal: AbortSignal): Promise<HolderReport<At> | undefined>;
   /** `request` is called for each attempt. */
   hold(request: () => HoldRequest<At>, signal: AbortSignal): Promise<LeaseReply<At>>;
   /** Includes everything that was committed before the call. */

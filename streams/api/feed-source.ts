@@ -3,6 +3,7 @@ import type { Environment } from '../../client/cluster/cluster-view.js';
 import type { NamedCursor } from '../../client/consume/cursor-commands.js';
 import { cursorTitle, missedAppends } from '../../client/consume/cursor-commands.js';
 import type {
+  HolderReport,
   HoldRequest,
   KnownCursor,
   LeaseReply,
@@ -14,7 +15,7 @@ import type {
   Source,
   SourceEnd,
 } from '../../client/consume/source.js';
-import { reasonOf, sleep, untilAborted } from '../../common/call-scope.js';
+import { reasonOf, Scope, sleep, untilAborted } from '../../common/call-scope.js';
 import { noteDelivery } from '../../common/keep-alive.js';
 import { LogLogError } from '../../proto/errors.js';
 import type { FeedCursorState } from '../service/feed-consumers.js';
@@ -80,8 +81,8 @@ export class FeedSource implements Source<string, FeedDelivery> {
     return (await this.#state(signal)).state?.cursor.position;
   }
 
-  async hasCheckpoint(signal: AbortSignal): Promise<boolean> {
-    return (await this.#state(signal)).state?.cursor.hasCheckpoint === true;
+  async readReport(signal: AbortSignal): Promise<HolderReport<string> | undefined> {
+    return (await this.#state(signal)).state?.cursor;
   }
 
   async hold(next: () => HoldRequest<string>, signal: AbortSignal): Promise<LeaseReply<string>> {
@@ -119,17 +120,24 @@ export class FeedSource implements Source<string, FeedDelivery> {
   }
 
   read({ from, to }: ReadRange<string>, signal: AbortSignal): PageReader<string, FeedDelivery> {
+    const scope = new Scope(this.environment.clock, 'reading', {}, signal);
+    const nextPage = (): Promise<FeedPage> =>
+      this.#page(after, to, Number.MAX_SAFE_INTEGER, scope.signal);
     let [after, isDone] = [from, false];
+    let ahead: Promise<FeedPage> | undefined;
     return {
       next: async () => {
         if (isDone) return undefined;
-        const page = await this.#page(after, to, Number.MAX_SAFE_INTEGER, signal);
+        const page = await (ahead ?? nextPage());
         if (page.bytes.length > 0) noteDelivery();
         const pending = pendingIn(page, after);
         [after, isDone] = [page.next, page.isLast && to !== undefined];
+        // The replica reads the next page while the handler processes this one.
+        ahead = page.isLast ? undefined : nextPage();
+        ahead?.catch(() => {}); // the consumer may end before it needs that page
         return pending;
       },
-      close: () => {},
+      close: () => scope.abort(new LogLogError('CANCELLED', 'the read has ended')),
     };
   }
 
@@ -235,7 +243,7 @@ function pendingIn(page: FeedPage, after: string): PendingPage<string, FeedDeliv
       const { value: stored } = entries.next();
       if (stored === undefined && page.next <= reached) return undefined;
       const entry = stored && entryOf(stored, positions, page.horizon);
-      return new PendingAppend((reached = entry?.position ?? page.next), entry);
+      return new PendingAppend((reached = entry?.position ?? page.next), entry, page.horizon > 0);
     },
   };
 }
@@ -247,17 +255,33 @@ class PendingAppend implements Pending<string, FeedDelivery> {
   readonly point: undefined;
   readonly isEntry: boolean;
   readonly #entry: FeedEntry | undefined;
+  readonly #mayHaveHorizon: boolean;
 
-  constructor(position: string, entry: FeedEntry | undefined) {
+  constructor(position: string, entry: FeedEntry | undefined, mayHaveHorizon: boolean) {
     this.offset = this.end = this.position = position;
     this.isEntry = entry !== undefined;
     this.#entry = entry;
+    this.#mayHaveHorizon = mayHaveHorizon;
   }
 
   deliveryOf(attempt: number, signal: AbortSignal, transaction: unknown): FeedDelivery {
     const { position } = this;
-    const horizonAt = position.indexOf('t');
+    // A search would join the parts of the string, which most handlers never read.
+    const horizonAt = this.#mayHaveHorizon ? position.indexOf('t') : -1;
     const id = horizonAt < 0 ? position : position.slice(0, horizonAt);
-    return { ...this.#entry, id, attempt, signal, transaction } as FeedDelivery;
+    const { path, time, nextOffset, data, messages } = this.#entry as FeedEntry;
+    const delivery = {
+      path,
+      position,
+      time,
+      nextOffset,
+      data,
+      messages,
+      id,
+      attempt,
+      signal,
+      transaction,
+    };
+    return delivery as FeedDelivery;
   }
 }

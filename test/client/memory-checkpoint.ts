@@ -12,6 +12,10 @@ export class MemoryDatabase implements Checkpoint<Transaction> {
   isDown = false;
   /** A deferred constraint: a transaction with this row fails at its commit. */
   forbidden: unknown;
+  /** A transaction with this row waits before its commit, until it is aborted. */
+  blocking: unknown;
+  /** The number of transactions that are waiting. */
+  blocked = 0;
   /** So many commits take effect, and then report an error. */
   lostReplies = 0;
 
@@ -24,10 +28,17 @@ export class MemoryDatabase implements Checkpoint<Transaction> {
     key: { source: string; name: string },
     expected: string | undefined,
     work: (transaction: Transaction) => Promise<string>,
+    signal?: AbortSignal,
   ): Promise<boolean> {
     if (this.read(key) !== expected) return false;
     const rows: unknown[] = [];
     const position = await work({ insert: (row) => rows.push(row) });
+    if (rows.includes(this.blocking)) {
+      this.blocked += 1;
+      await new Promise((resolve) => signal?.addEventListener('abort', resolve));
+      this.blocked -= 1;
+      throw new Error('the transaction was aborted');
+    }
     if (this.read(key) !== expected) return false;
     if (rows.includes(this.forbidden)) throw new Error('a constraint is violated');
     this.rows.push(...rows);

@@ -124,6 +124,40 @@ test('a script rejects with the error of a handler that keeps failing', async (t
   t.same(attempts, [1, 2, 3, -2]);
 });
 
+test('a script reports a holder that keeps failing, and then rejects', async (t, world) => {
+  await world.write([1]);
+  const [holder, other, errors] = [await world.replica(), await world.replica(), [] as unknown[]];
+  await holder.consume(quiet, () => Promise.reject(new Error('no mail server')));
+  const options = { follow: false, onError: (error: unknown) => errors.push(error) };
+  const handled: number[] = [];
+  const script = () => other.consume(options, ({ n }) => void handled.push(n));
+  const stuck = { code: 'CONDITION_FAILED', message: /is stuck at .*no mail server.*cursors show/ };
+  await t.rejects(script(), stuck);
+  t.match(errors, [stuck]);
+  t.same([errors.length, handled], [1, []]);
+
+  holder.kill();
+  await script();
+  t.same(handled, [1], 'the failure of a dead holder does not end a script');
+});
+
+test('attemptMs also ends a commit that hangs, and finds its entry', async (t, world) => {
+  await world.write(range(6));
+  const [checkpoint, failures] = [new MemoryDatabase(), [] as unknown[]];
+  checkpoint.blocking = 4;
+  const onError = (error: unknown, delivery?: { n: number }) => failures.push([delivery?.n, error]);
+  const replica = await world.replica();
+  const options = { checkpoint, attemptMs: 500, follow: false, onError };
+  const script = replica.consume(options, ({ n, transaction }) => transaction.insert(n));
+  const late = { code: 'DEADLINE', message: /transaction has not finished within attemptMs/ };
+  await t.rejects(script, late);
+  t.match(failures, [
+    [4, late],
+    [4, late],
+  ]);
+  t.same([checkpoint.rows, checkpoint.blocked], [[1, 2, 3], 0]);
+});
+
 test('a second call on the same client replaces the first', async (t, world) => {
   const [replica, seen] = [await world.replica(), [] as string[]];
   await replica.consume({}, ({ n }) => void seen.push(`old ${n}`));
@@ -306,7 +340,10 @@ test('a position of another cluster stops the consumer, and nothing changes', as
   await world.pause(3000);
   t.match(
     [errors[0], (await world.state()).failure],
-    [{ code: 'WRONG_CLUSTER' }, { isGeneral: true }],
+    [
+      { code: 'WRONG_CLUSTER', message: /empty data directory.*delete the position/ },
+      { isGeneral: true },
+    ],
   );
   t.equal(await codeOf(replica.consume({ ...options, follow: false }, () => {})), 'WRONG_CLUSTER');
   t.same([checkpoint.commits, [...checkpoint.positions.values()]], [0, [foreign]]);
