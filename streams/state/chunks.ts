@@ -92,7 +92,10 @@ export function appendBytes(
   for (let start = tail; start < end; start += chunkBytesMax) {
     const piece = bytes.subarray(start - tail, start - tail + chunkBytesMax);
     const ends = start + piece.length === end ? [end] : [];
-    rawOf(store).adopt(chunkKey(id, start), encodeChunk({ start, bytes: piece, ends, stamps }));
+    const key = chunkKey(id, start);
+    rawOf(store).adopt(key, encodeChunk({ start, bytes: piece, ends, stamps }));
+    // The store finds the string that it has stored faster than an equal one.
+    if (bytes.length <= joinedBytesMax) addHint(rawOf(store), id, { key, start });
   }
 }
 
@@ -210,9 +213,7 @@ function joinLastChunk(
 
 /** The chunk that ends at the tail. It may be absent: tiered, or removed while a fork needs the one before it. */
 function lastChunk(store: RawKeyValues, id: number, tail: number): FoundChunk | undefined {
-  let hints = hintsByStore.get(store);
-  if (hints === undefined) hintsByStore.set(store, (hints = new Map()));
-  const hint = hints.get(id);
+  const hint = hintsByStore.get(store)?.get(id);
   const hinted = hint && chunkEndingAt(store, hint, tail);
   if (hinted !== undefined) return hinted;
   const prefix = chunkPrefix(id);
@@ -220,9 +221,15 @@ function lastChunk(store: RawKeyValues, id: number, tail: number): FoundChunk | 
   const key = store.keyBefore(`${prefix}:`);
   if (!key?.startsWith(prefix)) return undefined;
   const searched = { key, start: startIn(key) };
-  if (hints.size >= hintsMax) hints.clear();
-  hints.set(id, searched);
+  addHint(store, id, searched);
   return chunkEndingAt(store, searched, tail);
+}
+
+function addHint(store: RawKeyValues, id: number, hint: Hint): void {
+  let hints = hintsByStore.get(store);
+  if (hints === undefined) hintsByStore.set(store, (hints = new Map()));
+  if (hints.size >= hintsMax) hints.clear();
+  hints.set(id, hint);
 }
 
 function chunkEndingAt(

@@ -6,18 +6,14 @@ import type { Stamp } from './stamps.js';
 import { stampBytes, writeStamp } from './stamps.js';
 
 /**
- * Successive values share this, and each uses a prefix of every part. So a value stays intact when a later one is derived
- * from it, and can be extended again after a rollback.
+ * Successive values share their buffer and their list of ends, and each uses a prefix of the stamps, the bytes and the ends. So a
+ * value stays intact when a later one is derived from it, and can be extended again after a rollback.
  */
-interface Shared {
-  readonly bytes: Buffer;
-  readonly ends: number[];
-  /** Empty before machine version 8. */
-  readonly stamps: Buffer;
-}
-
 export class OpenChunk implements DecodedValue {
-  readonly #shared: Shared;
+  /** Has the stamps, and from `#bytesAt` on the bytes. There is no space for stamps before machine version 8. */
+  readonly #buffer: Buffer;
+  readonly #bytesAt: number;
+  readonly #ends: number[];
   /** The number of appends. */
   readonly count: number;
   readonly streamBytes: number;
@@ -25,17 +21,26 @@ export class OpenChunk implements DecodedValue {
   /** `value` is an encoded chunk that ends with an append. It has no spare capacity, so it is never written to. */
   static of(value: Buffer): OpenChunk {
     const { bytes, ends, stamps } = decodeChunk(0, value);
-    return new OpenChunk({ bytes, ends: [...ends], stamps }, ends.length, bytes.length);
+    const buffer = value.subarray(value.length - bytes.length - stamps.length);
+    return new OpenChunk(buffer, stamps.length, [...ends], ends.length, bytes.length);
   }
 
-  private constructor(shared: Shared, count: number, streamBytes: number) {
-    this.#shared = shared;
+  private constructor(
+    buffer: Buffer,
+    bytesAt: number,
+    ends: number[],
+    count: number,
+    streamBytes: number,
+  ) {
+    this.#buffer = buffer;
+    this.#bytesAt = bytesAt;
+    this.#ends = ends;
     this.count = count;
     this.streamBytes = streamBytes;
   }
 
   get isStamped(): boolean {
-    return this.#shared.stamps.length > 0;
+    return this.#bytesAt > 0;
   }
 
   get length(): number {
@@ -50,38 +55,28 @@ export class OpenChunk implements DecodedValue {
   with(append: Buffer, stamp: Stamp | undefined, capacityMax: number): OpenChunk {
     const streamBytes = this.streamBytes + append.length;
     const stampsLength = stamp === undefined ? 0 : this.#stampsLength + stampBytes;
-    const fits =
-      streamBytes <= this.#shared.bytes.length && stampsLength <= this.#shared.stamps.length;
-    const shared = fits
-      ? this.#shared
-      : this.#copy(Math.min(2 * streamBytes, capacityMax), 2 * stampsLength);
-    shared.bytes.set(append, this.streamBytes);
-    shared.ends[this.count] = streamBytes;
-    if (stamp !== undefined) writeStamp(shared.stamps, stampsLength - stampBytes, stamp);
-    return new OpenChunk(shared, this.count + 1, streamBytes);
-  }
-
-  #copy(bytesCapacity: number, stampsCapacity: number): Shared {
-    const buffer = Buffer.allocUnsafeSlow(bytesCapacity + stampsCapacity);
-    const { bytes, ends, stamps } = this.#shared;
-    bytes.copy(buffer, 0, 0, this.streamBytes);
-    stamps.copy(buffer, bytesCapacity, 0, this.#stampsLength);
-    return {
-      bytes: buffer.subarray(0, bytesCapacity),
-      ends,
-      stamps: buffer.subarray(bytesCapacity),
-    };
+    let buffer = this.#buffer;
+    let bytesAt = this.#bytesAt;
+    if (bytesAt + streamBytes > buffer.length || stampsLength > bytesAt) {
+      bytesAt = 2 * stampsLength;
+      buffer = Buffer.allocUnsafeSlow(bytesAt + Math.min(2 * streamBytes, capacityMax));
+      this.#buffer.copy(buffer, 0, 0, this.#stampsLength);
+      this.#buffer.copy(buffer, bytesAt, this.#bytesAt, this.#bytesAt + this.streamBytes);
+    }
+    buffer.set(append, bytesAt + this.streamBytes);
+    this.#ends[this.count] = streamBytes;
+    if (stamp !== undefined) writeStamp(buffer, stampsLength - stampBytes, stamp);
+    return new OpenChunk(buffer, bytesAt, this.#ends, this.count + 1, streamBytes);
   }
 
   /** The result is a view, which the caller must not modify. */
   at(start: number): Chunk {
-    const { bytes, ends, stamps } = this.#shared;
     return {
       start,
       end: start + this.streamBytes,
-      bytes: bytes.subarray(0, this.streamBytes),
-      ends: ends.slice(0, this.count).map((end) => start + end),
-      stamps: stamps.subarray(0, this.#stampsLength),
+      bytes: this.#buffer.subarray(this.#bytesAt, this.#bytesAt + this.streamBytes),
+      ends: this.#ends.slice(0, this.count).map((end) => start + end),
+      stamps: this.#buffer.subarray(0, this.#stampsLength),
     };
   }
 

@@ -80,14 +80,23 @@ export function stampIn(stamps: Buffer, index: number): Stamp | undefined {
 /** Matches the result of `checkDigits`. */
 export const checkPattern = '[\\da-f]{12}';
 
-/** Formatting a 48-bit number takes several times as long as looking up its four parts. */
-const hexTriples = Array.from({ length: 2 ** 12 }, (_, value) =>
-  value.toString(16).padStart(3, '0'),
-);
+const checkDigitCount = 2 * checkBytes;
+const hexDigits = Buffer.from('0123456789abcdef');
+const checkText = Buffer.alloc(checkDigitCount);
 
 export function checkDigits(check: number): string {
-  const [high, low] = [Math.floor(check / 2 ** 24), check % 2 ** 24];
-  return `${hexTriples[high >>> 12]}${hexTriples[high & 0xfff]}${hexTriples[low >>> 12]}${hexTriples[low & 0xfff]}`;
+  return checkText.toString('latin1', 0, writeCheckDigits(checkText, 0, check));
+}
+
+/** Returns the position after the digits. `toString(16)` takes several times as long for a 48-bit number. */
+export function writeCheckDigits(target: Buffer, at: number, check: number): number {
+  const high = Math.floor(check / 2 ** 24);
+  const low = check - high * 2 ** 24;
+  for (let index = 0, shift = 20; shift >= 0; index += 1, shift -= 4) {
+    target[at + index] = hexDigits[(high >>> shift) & 15] ?? 0;
+    target[at + 6 + index] = hexDigits[(low >>> shift) & 15] ?? 0;
+  }
+  return at + checkDigitCount;
 }
 
 export function parseCheck(digits: string | undefined): number | undefined {

@@ -25,7 +25,7 @@ import { DecodedJson } from '../../machine/store/decoded-values.js';
 import type { KeyValues } from '../../machine/store/key-values.js';
 import { rawOf } from '../../machine/store/key-values.js';
 import type { Point } from './stamps.js';
-import { checkDigits, checkPattern } from './stamps.js';
+import { checkPattern, writeCheckDigits } from './stamps.js';
 
 export interface ProducerRequest {
   readonly id: string;
@@ -135,9 +135,17 @@ export function streamAt(store: Pick<KeyValues, 'get'>, path: string): StreamRec
   return store.get<StreamRecord>(streamKey(path));
 }
 
+let lastActive = { path: '', key: streamKey('') };
+
+/** An append reads its record and then writes it. A new string would be joined and hashed again for each lookup. */
+function activeKey(path: string): string {
+  if (path !== lastActive.path) lastActive = { path, key: streamKey(path.toWellFormed()) };
+  return lastActive.key;
+}
+
 /** Like `streamAt`, but the record stays decoded in the store, which suits streams that are being written. */
 export function activeStreamAt(store: KeyValues, path: string): StreamRecord | undefined {
-  return rawOf(store).shared<StreamRecord>(streamKey(path.toWellFormed()))?.value;
+  return rawOf(store).shared<StreamRecord>(activeKey(path))?.value;
 }
 
 /** The usual size of a decoded record, without its strings. */
@@ -149,7 +157,7 @@ export function writeActiveStream(store: KeyValues, path: string, stream: Stream
   const { contentType, sequence = '', marks } = stream;
   const length =
     recordBytes + contentType.length + sequence.length + markBytes * (marks?.length ?? 0);
-  rawOf(store).adopt(streamKey(path.toWellFormed()), new DecodedJson(stream, length));
+  rawOf(store).adopt(activeKey(path), new DecodedJson(stream, length));
 }
 
 /** A read renews the TTL only after this fraction of it has passed, because each renewal is an entry in the log. */
@@ -178,10 +186,30 @@ export function offsetIdAt({ id, restores }: OffsetIds, position: number): numbe
 /** Matches an offset, with groups for its id, position and check. */
 export const offsetPattern = `(\\d{16})_(\\d{16})(?:_(${checkPattern}))?`;
 
+/** Tokens are written here, between its underscores. Joining strings would allocate a dozen for each append. */
+const tokenText = Buffer.alloc(3 * digits, '_');
+const zero = '0'.charCodeAt(0);
+
 /** A token for clients. Tokens sort like positions, and belong to one stream in one history. */
 export function offsetToken(stream: OffsetIds, { position, check }: Point): string {
-  const place = `${padded(offsetIdAt(stream, position))}_${padded(position)}`;
-  return check === undefined ? place : `${place}_${checkDigits(check)}`;
+  writePadded(0, offsetIdAt(stream, position));
+  writePadded(digits + 1, position);
+  const placeEnd = 2 * digits + 1;
+  const end = check === undefined ? placeEnd : writeCheckDigits(tokenText, placeEnd + 1, check);
+  return tokenText.toString('latin1', 0, end);
+}
+
+/** Writes `padded(number)` into `tokenText`, in two halves that are small integers. */
+function writePadded(at: number, number: number): void {
+  const rest = number < 1e8 ? number : number % 1e8;
+  let high = ((number - rest) / 1e8) | 0;
+  let low = rest | 0;
+  for (let index = at + 7; index >= at; index -= 1) {
+    tokenText[index] = zero + (high % 10);
+    tokenText[index + 8] = zero + (low % 10);
+    high = (high / 10) | 0;
+    low = (low / 10) | 0;
+  }
 }
 
 export function startOf({ start, startCheck }: StreamRecord): Point {

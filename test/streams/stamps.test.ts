@@ -7,7 +7,7 @@ import { applyCommand } from '../../streams/state/apply.js';
 import { checkDigits, parseCheck, stampOf } from '../../streams/state/stamps.js';
 import { encodeCommand } from '../../streams/state/stream-command.js';
 import { issuedOffset, pointOf } from '../../streams/state/stream-offsets.js';
-import { isJson, streamAt } from '../../streams/state/stream-record.js';
+import { isJson, offsetToken, padded, streamAt } from '../../streams/state/stream-record.js';
 import { diceOf, seededRandom } from '../../testing/seeded-random.js';
 import { LocalStreams } from './local-streams.js';
 import { paths } from './random-commands.js';
@@ -52,6 +52,34 @@ t.test('a check has twelve digits, and depends on the place, the time and the wr
     }
   }
   t.equal(checks.size, 1500);
+  t.end();
+});
+
+t.test('an offset has the digits of any id, position and check', (t) => {
+  const powers = Array.from({ length: 16 }, (_, exponent) => 10 ** exponent);
+  const numbers = [...powers, 9e15, 2 ** 31, 2 ** 32, 2 ** 53 - 1].flatMap((each) => [
+    each - 1,
+    each,
+  ]);
+  const checks = [
+    undefined,
+    0,
+    2 ** 24 - 1,
+    2 ** 24,
+    0x0123_4567_89ab,
+    0xfedc_ba98_7654,
+    2 ** 48 - 1,
+  ];
+  const cases = numbers.flatMap((id, index) =>
+    checks.map((check) => ({ id, position: numbers.at(-1 - index) ?? 0, check })),
+  );
+  t.same(
+    cases.map((each) => offsetToken(each, each)),
+    cases.map(({ id, position, check }) => {
+      const suffix = check === undefined ? '' : `_${check.toString(16).padStart(12, '0')}`;
+      return `${padded(id)}_${padded(position)}${suffix}`;
+    }),
+  );
   t.end();
 });
 
