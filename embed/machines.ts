@@ -10,6 +10,7 @@ import { activities } from '../proto/activities.js';
 import type { ErrorCode } from '../proto/errors.js';
 import { LogLogError } from '../proto/errors.js';
 import type { RelayHost } from '../proto/relay.js';
+import { KeyStamps } from '../records/service/key-stamps.js';
 import { RecordHost } from '../records/service/record-host.js';
 import type { GivenOptions } from '../streams/open-streams.js';
 import { Streams } from '../streams/streams.js';
@@ -46,6 +47,8 @@ export interface MachineSettings {
 
 export class Machines implements AsyncDisposable {
   readonly host: Host;
+  /** Undefined in a cluster, where other replicas acknowledge writes that this one has yet to apply. */
+  readonly keyStamps: KeyStamps | undefined;
   readonly #node: HostedNode;
   readonly #opening: Scope;
   readonly #streams: Promise<Streams>;
@@ -58,7 +61,9 @@ export class Machines implements AsyncDisposable {
     const log = { id: facts.id, logger: settings.logger, failed, client, [internal]: relays };
     this.#node = node;
     this.host = new Host(log);
-    this.#opening = new Scope(this.host.client.environment.clock, 'opening the machines', {});
+    const { clock } = this.host.client.environment;
+    this.keyStamps = facts.peerAddress === undefined ? new KeyStamps(clock) : undefined;
+    this.#opening = new Scope(clock, 'opening the machines', {});
     if (settings.isStandby) this.#addRecords(settings);
     this.#streams = openStreams(this.host, settings, this.#opening.signal).then((streams) => {
       if (!settings.isStandby) this.#addRecords(settings);
@@ -75,6 +80,7 @@ export class Machines implements AsyncDisposable {
 
   /** Ends the opening if it is in progress, and closes the stores. */
   async close(): Promise<void> {
+    this.keyStamps?.close();
     // The calls of a closing machine would otherwise retry until their timeouts, while the directory stays locked.
     void this.#node.failed.then(() =>
       Promise.allSettled(this.#clients.map((client) => client.close({ timeoutMs: 0 }))),
@@ -95,7 +101,7 @@ export class Machines implements AsyncDisposable {
     const store = directory === undefined ? {} : { directory: join(directory, 'jobs') };
     const savedLead =
       directory === undefined || privateSinceMs === undefined ? undefined : savedLeadIn(directory);
-    new RecordHost(this.host, { ...store, privateSinceMs, savedLead });
+    new RecordHost(this.host, { ...store, privateSinceMs, savedLead, stamps: this.keyStamps });
   }
 
   #openClient(): Client {

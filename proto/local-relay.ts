@@ -32,6 +32,11 @@ export interface LocalRelay {
   readonly isUsable: boolean;
   /** Whether the node runs in this process, so that no reply can be lost. */
   readonly isOwner: boolean;
+  /**
+   * The counters of records/service/key-stamps.ts, if the only node of the cluster runs in this process at this moment. A
+   * node whose thread has died does not, even before the event loop reports that.
+   */
+  readonly keyStamps?: Int32Array | undefined;
   /** Changes when an owner leaves. The calls on one route arrive in order. */
   readonly route: object;
   /**

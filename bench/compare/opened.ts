@@ -6,10 +6,12 @@ import type * as Library from '../../index.js';
 import type * as Backend from '../../records/jobs/bullmq/index.js';
 import { importFrom } from '../checkout.js';
 import { repeat } from '../driving.js';
+import { firstGetRate } from '../keys/first-gets.js';
 import type { Load } from './layers.js';
 import { calls } from './layers.js';
 
 const streamCount = 100;
+const firstKeyCount = 10_000;
 const body = 'x'.repeat(100);
 
 type Row = (loglog: Library.LogLog, checkout: string) => Promise<Load>;
@@ -39,7 +41,7 @@ const reads =
     }, concurrency);
   };
 
-/** Each call sets or gets one of as many keys as there are streams. */
+/** Each call sets or gets one of as many keys as there are streams. The owner answers most of these gets itself. */
 const keyCalls =
   (method: 'set' | 'get', concurrency: number): Row =>
   async ({ keys }) => {
@@ -48,6 +50,16 @@ const keyCalls =
     const get = (): Promise<unknown> => keys.get(`k${next++ % streamCount}`);
     await repeat(streamCount, 10, async () => void (await set()));
     return calls(method === 'set' ? set : get, concurrency);
+  };
+
+/** Each call gets a key that has been written since it was last read, so the node answers. The writes are not timed. */
+const firstGets =
+  (concurrency: number): Row =>
+  async ({ keys }) =>
+  async (seconds) => {
+    const set = (key: number): Promise<unknown> => keys.set(`k${key}`, body);
+    const get = (key: number): Promise<unknown> => keys.get(`k${key}`);
+    return firstGetRate({ set, get }, firstKeyCount, concurrency, 1000 * seconds);
   };
 
 /** Each call adds a job, and ends when a worker has begun it. */
@@ -115,9 +127,12 @@ const rows: Readonly<Record<string, Row>> = {
   'set-1': keyCalls('set', 1),
   'set-64': keyCalls('set', 64),
   'set-256': keyCalls('set', 256),
-  'get-1': keyCalls('get', 1),
-  'get-64': keyCalls('get', 64),
-  'get-256': keyCalls('get', 256),
+  'first-get-1': firstGets(1),
+  'first-get-64': firstGets(64),
+  'first-get-256': firstGets(256),
+  'repeated-get-1': keyCalls('get', 1),
+  'repeated-get-64': keyCalls('get', 64),
+  'repeated-get-256': keyCalls('get', 256),
   jobs,
 };
 

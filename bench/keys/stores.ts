@@ -4,9 +4,7 @@ import type { Keys } from '../../index.js';
 import { open } from '../../index.js';
 import type { Defer } from '../jobs/backends.js';
 import { startThreeNodes, syncedRedis } from '../jobs/backends.js';
-
-/** Each takes the number of a key. */
-type Store = Record<'get' | 'set', (key: number) => Promise<unknown>>;
+import type { Store } from './first-gets.js';
 
 /** 100 bytes as JSON. */
 const value = { text: 'x'.repeat(89) };

@@ -8,6 +8,7 @@ import { systems as backends } from '../jobs/backends.js';
 import { takeTurn } from '../jobs/turn.js';
 import type { KeyValueStore } from '../keys/cluster-clients.js';
 import { startCluster } from '../keys/clusters.js';
+import { firstGetRate, forEachKey } from '../keys/first-gets.js';
 import { rateOf, systems as stores } from '../keys/stores.js';
 import { loglog } from '../loglog.js';
 import { etcd } from '../peers/etcd.js';
@@ -150,20 +151,27 @@ async function measureKeys(context: RunContext): Promise<Turns> {
   const names = ['embedded', 'control', 'three-nodes', 'redis'] as const;
   const systems = await startAll(names, context, async (name, directory) => {
     const store = await stores[name === 'control' ? 'embedded' : name](directory, context.defer);
-    let next = 0;
-    await repeat(keyCount, 64, async () => void (await store?.set(next++)));
+    if (store !== undefined) await forEachKey(store.set, keyCount);
     return store;
   });
   const turns: Turns = {};
   for (const concurrency of [256, 16, 1]) {
-    for (const operation of ['set', 'get'] as const) {
-      turns[`\`${operation}\`, concurrency ${concurrency}`] = await turnsOf(
-        context,
-        systems,
-        4,
-        (store) => rateOf(store[operation], keyCount, concurrency, turnMs),
-      );
-    }
+    turns[`\`set\`, concurrency ${concurrency}`] = await turnsOf(context, systems, 4, (store) =>
+      rateOf(store.set, keyCount, concurrency, turnMs),
+    );
+    turns[`first \`get\`, concurrency ${concurrency}`] = await turnsOf(
+      context,
+      systems,
+      4,
+      (store) => firstGetRate(store, keyCount, concurrency, turnMs),
+    );
+    for (const [, store] of [...systems, ...systems]) await forEachKey(store.get, keyCount);
+    turns[`repeated \`get\`, concurrency ${concurrency}`] = await turnsOf(
+      context,
+      systems,
+      4,
+      (store) => rateOf(store.get, keyCount, concurrency, turnMs),
+    );
   }
   return turns;
 }

@@ -119,6 +119,7 @@ function inThisThread(plan: Plan, logger: Logger): Contender {
     ended: Promise.all([import('./contender.js'), import('./system-directory.js')])
       .then(([{ contend }, { systemDirectory }]) => contend(plan, systemDirectory(plan), parts))
       .then(() => undefined, asLogLogError),
+    isRunning: true,
     stop: () => scope.abort(new LogLogError('SHUTTING_DOWN', 'the node has stopped')),
   };
 }

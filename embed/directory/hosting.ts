@@ -36,10 +36,16 @@ export async function serveMachines(
   const { clock, logger, links, options, stopping } = parts;
   const running = new Scope(clock, 'the node', {}, stopping);
   void node.failed.then((error) => running.abort(error));
-  const { host } = machines;
+  const { host, keyStamps } = machines;
   try {
     await untilAborted(machines.streams(), running.signal);
-    const services = new LocalServices(node, options, logger, host.localHandlers);
+    const services = new LocalServices(
+      node,
+      options,
+      logger,
+      host.localHandlers,
+      keyStamps?.counters,
+    );
     parts.onReady(host);
     links.serve(services);
     await untilAborted(links.yieldRequested, running.signal).catch(() => undefined);

@@ -22,6 +22,7 @@ export interface ServedNode {
 export class LocalServices {
   readonly node: NodeFacts;
   readonly options: SharedOptions;
+  readonly keyStamps: Int32Array | undefined;
   readonly #hosted: ServedNode;
   readonly #logger: Logger;
   readonly #handlers: ReadonlyMap<string, RelayHandler>;
@@ -34,7 +35,9 @@ export class LocalServices {
     options: SharedOptions,
     logger: Logger,
     handlers: ReadonlyMap<string, RelayHandler>,
+    keyStamps?: Int32Array,
   ) {
+    this.keyStamps = keyStamps;
     this.node = hosted.facts;
     this.options = options;
     this.#hosted = hosted;

@@ -52,6 +52,11 @@ export class RecordOrder {
     return this.#derived(last, name, call);
   }
 
+  /** Whether no call on the name is in progress. */
+  isIdle(name: string): boolean {
+    return this.#order.latest(name) === undefined;
+  }
+
   /** Consecutive updates share a turn. Their writes need another session, because later writes of this one wait for them. */
   joinUpdates(name: string): CallTurn {
     return this.#order.join(name, 'update');

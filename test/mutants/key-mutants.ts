@@ -5,6 +5,7 @@ import { breaks } from './mutation.js';
 const expiry = 'a key expires by the time of the log';
 const versions = 'a version names one write';
 const watch = 'a watch never goes back';
+const cached = 'a cached read is current';
 const update = 'an update is atomic';
 
 export const keyMutations: readonly Mutation[] = [
@@ -98,5 +99,56 @@ export const keyMutations: readonly Mutation[] = [
     'if (turn.blocked !== undefined) await turn.blocked',
     '',
     'KeyUpdates',
+  ]),
+  breaks(cached, 'cache-misses-writes', 'stamps no changed key', [
+    'stamps?.applied(applied.changedKeys, steadyTimeOf(applied.root))',
+    'stamps?.applied([], steadyTimeOf(applied.root))',
+    'RecordReplica',
+  ]),
+  breaks(cached, 'cache-stamps-late', 'takes the stamp after the read', [
+    'this.#cache?.add(key, start, found)',
+    'this.#cache?.add(key, this.#cache.beginRead(key), found)',
+    'Keys',
+  ]),
+  breaks(cached, 'cache-out-of-turn', 'passes a write that was not awaited', [
+    'this.#order.isIdle(key) &&',
+    '',
+    'Keys',
+  ]),
+  breaks(cached, 'cache-outlives-node', 'answers after a handover', [
+    'this.keyStamps?.close();',
+    '',
+    'Machines',
+  ]),
+  breaks(cached, 'cache-outlives-thread', "answers after the node's thread has died", [
+    'this.#contender?.isRunning === true ? this.#keyStamps : undefined',
+    'this.#keyStamps',
+    'Attachment',
+  ]),
+  breaks(
+    cached,
+    'cache-trusts-dead-thread',
+    'waits for the event that reports the end of a thread',
+    ['this.#worker.performance.eventLoopUtilization().idle > 0', 'this.#worker.threadId > 0'],
+  ),
+  breaks(cached, 'cache-in-cluster', 'answers in a member of a cluster', [
+    'facts.peerAddress === undefined ? new KeyStamps(clock) : undefined',
+    'new KeyStamps(clock)',
+    'Machines',
+  ]),
+  breaks(cached, 'cache-of-any-release', 'uses the counters of another release', [
+    'owner.greeting?.release === this.#parts.release',
+    'true',
+    'Attachment',
+  ]),
+  breaks(cached, 'cache-never-expires', 'returns a key after its end', [
+    'if (ttlMs < ttlMsMin) return undefined;',
+    '',
+    'KeyCache',
+  ]),
+  breaks(cached, 'cache-ignores-steps', 'keeps a key that a step of the clock has ended', [
+    'leadMs > this.#leadMs + timeGainMsMax',
+    'false',
+    'KeyStamps',
   ]),
 ];

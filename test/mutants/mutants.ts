@@ -503,6 +503,8 @@ export const areas: readonly Area[] = [
     isCore: false,
     tests: [
       'embed/clock-lead.test.js',
+      'embed/directory/repeated-reads.test.js',
+      'embed/thread-death.test.js',
       'records/key-restore.test.js',
       'records/key-clocks.test.js',
       'records/key-updates.test.js',

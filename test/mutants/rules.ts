@@ -158,6 +158,7 @@ export const rules = {
   'a lock has one holder': 'whose fence is the highest, and no other completes its job',
   'a key expires by the time of the log': 'neither early nor late, and for every replica at once',
   'a version names one write': 'also after a restore, so that `expect` detects every change',
+  'a cached read is current': 'and keeps its place among the calls on its key',
   'a watch never goes back': 'and always reaches the latest state of its keys',
   'an update is atomic': 'keeps the expiry, and keeps its place among the calls on its key',
   'a consumer misses nothing':

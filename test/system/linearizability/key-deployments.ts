@@ -1,5 +1,6 @@
 /** The ways in which processes share the key-value store, each with its faults. */
 import assert from 'node:assert/strict';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { NodePlan } from '../../../cli/serve/local-cluster.js';
@@ -17,6 +18,7 @@ import { freeBasePort } from '../../support/ports.js';
 import { loglogProgram } from '../../support/program.js';
 import { Network } from '../nemesis/proxy-network.js';
 import { kill } from './disturbances.js';
+import type { KeyProcess } from './key-process.js';
 import type { KeyWorkload } from './key-workload.js';
 import { machineLog } from '../../support/machine-log.js';
 
@@ -35,7 +37,7 @@ export interface Setting {
   readonly defer: (step: () => unknown) => void;
 }
 
-export const deployments = { cluster: startCluster, directory: shareDirectory };
+export const deployments = { cluster: startCluster, directory: shareDirectory, cache: readMostly };
 
 export type Deployment = keyof typeof deployments;
 
@@ -114,12 +116,7 @@ async function startCluster({ directory, workload, dice, defer }: Setting): Prom
 async function shareDirectory({ directory, workload, dice }: Setting): Promise<Faults> {
   const startApplication = () => workload.start({ directory: join(directory, 'data') });
   const startAll = () => Promise.all([1, 2, 3].map(startApplication));
-  const owner = async () => {
-    const processId = await dice.pick(workload.processes).owner();
-    const found = workload.processes.find((each) => each.processId === processId);
-    assert.ok(found, 'an application owns the directory');
-    return found;
-  };
+  const owner = () => ownerOf(workload, dice);
   const killOwner = async () => workload.kill([await owner()]).then(startApplication);
   await startAll();
   return {
@@ -133,4 +130,37 @@ async function shareDirectory({ directory, workload, dice }: Setting): Promise<F
       process.signal('SIGCONT');
     },
   };
+}
+
+async function ownerOf({ processes }: KeyWorkload, dice: Dice): Promise<KeyProcess> {
+  const processId = await dice.pick(processes).owner();
+  const found = processes.find((each) => each.processId === processId);
+  assert.ok(found, 'an application owns the directory');
+  return found;
+}
+
+/** Most calls are reads, many of which the owner answers in its own thread. */
+async function readMostly(setting: Setting): Promise<Faults> {
+  setting.workload.readShare = 0.85;
+  return { ...(await shareDirectory(setting)), "kill the owner's thread": () => strand(setting) };
+}
+
+/** A blocked owner reads a cached key after its successor has changed that, and before it hears of the death of its thread. */
+async function strand({ directory, workload, dice }: Setting): Promise<void> {
+  const { recorder } = workload;
+  const owner = await ownerOf(workload, dice);
+  const other = dice.pick(workload.processes.filter((each) => each !== owner));
+  const [key, gate] = ['stranded', join(directory, 'gate')];
+  const stranded = owner.call({ kind: 'get', key }, gate);
+  while ((await other.owner().catch(() => owner.processId)) === owner.processId) await sleep(20);
+  const set = { kind: 'set', key, value: recorder.newValue() } as const;
+  await recorder.recordKey(recorder.newClient(), set, () => other.call(set));
+  const read = recorder.recordKey(recorder.newClient(), { kind: 'get', key }, async () => {
+    await writeFile(gate, '');
+    return stranded;
+  });
+  // Without its node, the application can only fail the read.
+  await Promise.race([read.catch(() => undefined), sleep(outageMs)]);
+  await workload.kill([owner]);
+  await workload.start({ directory: join(directory, 'data') });
 }

@@ -10,7 +10,7 @@ export async function runKeyHistory(
   deployment: Deployment,
   directory: string,
   seed: number,
-): Promise<History> {
+): Promise<History & { readonly cachedReads: number }> {
   const dice = diceOf(seededRandom(seed));
   // The callers draw numbers in an order that depends on timing.
   const workload = new KeyWorkload(diceOf(seededRandom(~seed)));
@@ -31,10 +31,10 @@ export async function runKeyHistory(
       }
     }
     await workload.finish();
-    const { recorder, problems } = workload;
+    const { recorder, problems, cachedReads } = workload;
     const file = join(directory, 'history.jsonl');
     await recorder.save(file);
-    return { file, operations: recorder.count, open: recorder.open, faults, problems };
+    return { file, operations: recorder.count, open: recorder.open, faults, problems, cachedReads };
   } finally {
     await workload.kill(workload.processes);
     for (const step of cleanup) await step();

@@ -13,17 +13,22 @@ const main = fileURLToPath(new URL('key-process-main.js', import.meta.url));
 export interface Request {
   readonly id: number;
   readonly call: KeyCall | 'owner';
+  /** The path of a file. The node's thread dies, and the application is blocked until this exists. Then it makes the call. */
+  readonly strandedUntil?: string | undefined;
 }
 
 export interface Reply {
   readonly id: number;
   readonly result?: unknown;
+  readonly isCached?: boolean;
   readonly error?: Pick<LogLogError, 'code' | 'message' | 'outcome'>;
 }
 
 export class KeyProcess {
   /** Rejects if the process ends before `open` has resolved. */
   readonly opened: Promise<unknown>;
+  /** The calls that the application has answered in its own thread. */
+  cachedReads = 0;
   readonly #child: ChildProcess;
   readonly #ended: Promise<unknown>;
   readonly #pending = new Map<number, (reply: Omit<Reply, 'id'>) => void>();
@@ -55,8 +60,8 @@ export class KeyProcess {
   }
 
   /** The outcome is unknown if the process is killed meanwhile. */
-  call(call: KeyCall): Promise<KeyResult> {
-    return this.#request(call) as Promise<KeyResult>;
+  call(call: KeyCall, strandedUntil?: string): Promise<KeyResult> {
+    return this.#request(call, strandedUntil) as Promise<KeyResult>;
   }
 
   /** The ID of the process that runs the node of the directory. */
@@ -74,16 +79,17 @@ export class KeyProcess {
     await this.#ended;
   }
 
-  #request(call: Request['call']): Promise<unknown> {
+  #request(call: Request['call'], strandedUntil?: string): Promise<unknown> {
     const id = (this.#requests += 1);
     return new Promise((resolve, reject) => {
-      this.#pending.set(id, ({ result, error }) => {
+      this.#pending.set(id, ({ result, error, isCached }) => {
+        if (isCached === true) this.cachedReads += 1;
         this.#pending.delete(id);
         if (error === undefined) resolve(result);
         else reject(new LogLogError(error.code, error.message, { outcome: error.outcome }));
       });
       // Sending fails only if the process has ended, which settles the request.
-      this.#child.send({ id, call } satisfies Request, () => undefined);
+      this.#child.send({ id, call, strandedUntil } satisfies Request, () => undefined);
     });
   }
 }

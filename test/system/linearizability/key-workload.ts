@@ -24,6 +24,9 @@ const progressTimeoutMs = 60_000;
 export class KeyWorkload {
   readonly recorder = new OperationRecorder();
   readonly problems: string[] = [];
+  /** The share of calls that are reads in any case. */
+  readShare = 0;
+  readonly #started: KeyProcess[] = [];
   /** The completed calls of each process that has not been killed. */
   readonly #completed = new Map<KeyProcess, number>();
   readonly #callers: Promise<void>[] = [];
@@ -39,8 +42,13 @@ export class KeyWorkload {
     return [...this.#completed.keys()];
   }
 
+  get cachedReads(): number {
+    return this.#started.reduce((sum, each) => sum + each.cachedReads, 0);
+  }
+
   async start(options: OpenOptions): Promise<void> {
     const process = new KeyProcess(options);
+    this.#started.push(process);
     this.#completed.set(process, 0);
     await process.opened;
     for (let count = 0; count < callersPerProcess; count += 1)
@@ -96,6 +104,7 @@ export class KeyWorkload {
     const { below, pick } = this.#dice;
     // Staying on the last key makes a condition hold often enough.
     const key = (below(2) === 0 && [...versions.keys()].at(-1)) || pick(keyNames);
+    if (below(100) < 100 * this.readShare) return { kind: 'get', key };
     const expectedVersion = versions.get(key) ?? 0;
     versions.delete(key);
     const value = this.recorder.newValue();

@@ -72,19 +72,20 @@ for (const seed of seeds(1, 2)) {
 
 for (const seed of seeds(1, 2)) {
   t.test(`keys are linearizable with seed ${seed}`, { skip }, async (t) => {
-    // Both mostly wait for elections and takeovers.
+    // They mostly wait for elections and takeovers.
     t.jobs = 2;
-    for (const deployment of ['cluster', 'directory'] as const) {
-      t.test(`processes that share a ${deployment}`, async (t) => {
+    for (const deployment of ['cluster', 'directory', 'cache'] as const) {
+      t.test(`in the deployment ${deployment}`, async (t) => {
         const own = join(directory, `${deployment}-${seed}`);
         await mkdir(own);
-        const { file, operations, open, faults, problems } = await runKeyHistory(
+        const { file, operations, open, faults, problems, cachedReads } = await runKeyHistory(
           deployment,
           own,
           seed,
         );
         t.comment(`${operations} operations, ${open} of them open; ${faults.join(', ')}`);
         t.same(problems, []);
+        if (deployment === 'cache') t.ok(cachedReads > 0, `${cachedReads} reads were cached`);
         t.equal(await checkHistory(program, file), 'ok');
       });
     }
