@@ -49,6 +49,16 @@ export const consumerMutations: readonly Mutation[] = [
     'await saved.load(this.#signal);',
     '#load',
   ]),
+  breaks(checkpoint, 'commit-unlimited', 'waits for a commit that hangs despite attemptMs', [
+    "scope.abort(overdue('transaction', attemptMs))",
+    'undefined',
+    '#transact',
+  ]),
+  breaks(holder, 'old-failure-ends-script', 'rejects for the failure of a dead holder', [
+    'attempts > first.attempts',
+    'true',
+    'holderWatch',
+  ]),
   breaks(checkpoint, 'move-not-obeyed', "confirms an operator's move without saving it", [
     'last?.isMoved === true',
     'false',
