@@ -1,5 +1,6 @@
 /** Deterministic inputs of uneven size, with text that is not ASCII and that needs escaping. */
 import { hash } from 'node:crypto';
+import type { Checkpoint } from '../../index.js';
 
 export interface Order {
   readonly id: string;
@@ -69,4 +70,17 @@ export async function drain<Item>(
   let count = 0;
   for await (const item of items) count += countOf(item);
   checkCount(count, expected);
+}
+
+/** Leaves out the cost of a database. */
+export function memoryCheckpoint(): Checkpoint<undefined> {
+  let position: string | undefined;
+  return {
+    read: () => position,
+    async transact(_key, expected, work) {
+      if (expected !== position) return false;
+      position = await work(undefined);
+      return true;
+    },
+  };
 }

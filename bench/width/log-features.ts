@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import type * as Api from '../../index.js';
 import type { Context, Feature } from './feature.js';
-import { checkCount, drain, order, orderLines, repeat } from './inputs.js';
+import { checkCount, drain, memoryCheckpoint, order, orderLines, repeat } from './inputs.js';
 
 /** Entries per batch of an import. */
 const importedMax = 2500;
@@ -55,6 +55,63 @@ export const logFeatures: Readonly<Record<string, Feature>> = {
       checkCount(count, size);
     },
     cli: (run) => run(['tail', '--cursor', 'mailer']),
+  },
+  'consume-checkpoint': {
+    size: 30_000,
+    unit: 'entries',
+    prepare: importEntries,
+    async library({ client }, { size }) {
+      let count = 0;
+      const options = { follow: false, checkpoint: memoryCheckpoint() };
+      await client.consume('mailer', options, () => void (count += 1));
+      checkCount(count, size);
+    },
+  },
+  'caught-up': {
+    size: 50,
+    unit: 'appends',
+    async library({ client }, { size }) {
+      let count = 0;
+      const worker = await client.consume('view', () => void (count += 1));
+      await repeat(size, 1, async (index) => {
+        await client.append(JSON.stringify(order(index)));
+        await worker.caughtUp();
+        checkCount(count, index + 1);
+      });
+      await worker.close();
+    },
+  },
+  positions: {
+    size: 30_000,
+    unit: 'entries',
+    prepare: importEntries,
+    library: ({ client }, { size }) =>
+      drain(client.read(), size, ({ position }) => Math.min(position.length, 1)),
+  },
+  'resume-at-position': {
+    size: 30_000,
+    unit: 'imported entries',
+    isFixedWork: true,
+    prepare: importEntries,
+    async library({ client }) {
+      let from = 'start';
+      await repeat(200, 1, async () => {
+        const positions = [];
+        for await (const entry of client.read({ from, limit: 20 })) positions.push(entry.position);
+        checkCount(positions.length, 20);
+        from = positions.at(-1) ?? from;
+      });
+    },
+  },
+  'append-at-position': {
+    size: 300,
+    unit: 'entries',
+    async library({ client }, { size }) {
+      let { position } = await client.end();
+      await repeat(size, 1, async (index) => {
+        ({ position } = await client.append(JSON.stringify(order(index)), { expect: position }));
+      });
+    },
   },
   'read-since': {
     size: 30_000,

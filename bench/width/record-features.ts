@@ -60,6 +60,15 @@ export const recordFeatures: Readonly<Record<string, Feature>> = {
     library: ({ keys }) => repeat(2000, 10, (index) => keys.get(`orders/${order(index).id}`)),
     cli: (run) => run(['keys', 'get', `orders/${order(0).id}`]),
   },
+  'keys-get-repeated': {
+    size: 20_000,
+    unit: 'reads of 100 keys',
+    prepare: (loglog, context) => setKeys(loglog, { ...context, size: 100 }),
+    library({ keys }, { size }) {
+      const names = orders(100).map(({ id }) => `orders/${id}`);
+      return repeat(size, 10, (index) => keys.get(names[index % names.length] ?? ''));
+    },
+  },
   'keys-bytes': {
     size: 90,
     unit: 'kB per value',

@@ -2,7 +2,15 @@
 import type { LogLog, OpenOptions } from '../../index.js';
 import type { Context, Feature } from './feature.js';
 import type { Order } from './inputs.js';
-import { drain, order, orderLines, orders, repeat } from './inputs.js';
+import {
+  checkCount,
+  drain,
+  memoryCheckpoint,
+  order,
+  orderLines,
+  orders,
+  repeat,
+} from './inputs.js';
 
 const contentType = 'application/json';
 const json = { 'content-type': contentType };
@@ -31,6 +39,23 @@ async function fillChat(loglog: LogLog, context: Context): Promise<void> {
 
 const createOrders = ({ streams }: LogLog, { size }: Context): Promise<void> =>
   repeat(size, 30, (index) => streams.create(`orders/${index}`, { content: order(index) }));
+
+async function fillFeed(loglog: LogLog, context: Context): Promise<void> {
+  await loglog.streams.feed('orders/');
+  await createOrders(loglog, context);
+}
+
+const readFeed = async ({ streams }: LogLog, { size }: Context): Promise<void> =>
+  drain((await streams.feed('orders/')).read(), size);
+
+const consumeFeed =
+  (hasCheckpoint: boolean): NonNullable<Feature['library']> =>
+  async ({ streams }, { size }) => {
+    let count = 0;
+    const options = { follow: false, checkpoint: hasCheckpoint ? memoryCheckpoint() : undefined };
+    await (await streams.feed('orders/')).consume('view', options, () => void (count += 1));
+    checkCount(count, size);
+  };
 
 export const streamFeatures: Readonly<Record<string, Feature>> = {
   'stream-append': {
@@ -110,11 +135,74 @@ export const streamFeatures: Readonly<Record<string, Feature>> = {
   feed: {
     size: 3000,
     unit: 'streams',
-    async prepare(loglog, context) {
-      await loglog.streams.feed('orders/');
-      await createOrders(loglog, context);
-    },
-    library: async ({ streams }, { size }) => drain((await streams.feed('orders/')).read(), size),
+    prepare: fillFeed,
+    library: readFeed,
     cli: (run) => run(['streams', 'tail', '--feed', 'orders/', '--no-follow']),
+  },
+  'late-feed': { size: 3000, unit: 'streams', prepare: createOrders, library: readFeed },
+  'feed-consume': { size: 3000, unit: 'streams', prepare: fillFeed, library: consumeFeed(false) },
+  'feed-checkpoint': { size: 3000, unit: 'streams', prepare: fillFeed, library: consumeFeed(true) },
+  'feed-caught-up': {
+    size: 50,
+    unit: 'appends',
+    async library({ streams }, { size }) {
+      let count = 0;
+      const worker = await (await streams.feed('orders/')).consume('view', () => void (count += 1));
+      await repeat(size, 1, async (index) => {
+        await streams.append(`orders/${index}`, order(index), { expect: null });
+        await worker.caughtUp();
+        checkCount(count, index + 1);
+      });
+      await worker.close();
+    },
+  },
+  'stream-create-burst': {
+    size: 250,
+    unit: 'concurrent creates',
+    library: ({ streams }, { size }) =>
+      repeat(size, size, (index) => streams.create(`orders/${index}`, { content: order(index) })),
+  },
+  'stream-load': {
+    size: 1000,
+    unit: 'streams',
+    prepare: ({ streams }, { size }) =>
+      repeat(size, 30, (index) =>
+        streams.create(`orders/${index}`, { content: orders(10, index) }),
+      ),
+    library: ({ streams }, { size }) =>
+      repeat(size, 30, async (index) =>
+        checkCount((await streams.load(`orders/${index}`)).messages.length, 10),
+      ),
+  },
+  'stream-update': {
+    size: 1000,
+    unit: 'updates, ten per stream',
+    library: ({ streams }, { size }) =>
+      repeat(size, 30, (index) =>
+        streams.update(`orders/${index % (size / 10)}`, () => [order(index)]),
+      ),
+  },
+  'stream-update-one': {
+    size: 50,
+    unit: 'concurrent updates',
+    library: ({ streams }, { size }) =>
+      repeat(size, size, async (index) => {
+        const { messages } = await streams.update('cart', () => [order(index)]);
+        checkCount(messages.length, index + 1);
+      }),
+  },
+  'append-all': {
+    size: 1000,
+    unit: 'calls of three appends',
+    library: ({ streams }, { size }) =>
+      repeat(size, 30, (index) =>
+        streams.appendAll(
+          ['orders', 'invoices', 'payments'].map((kind) => ({
+            path: `${kind}/${index}`,
+            data: order(index),
+            expect: null,
+          })),
+        ),
+      ),
   },
 };
