@@ -13,6 +13,8 @@ export class ShardRouter {
   readonly #root: Perform;
   readonly #forwarder: Forwarder;
   #hasRoutes: boolean;
+  /** Shared by the calls that arrive before the first routes. */
+  #firstRefresh: Promise<readonly Route[]> | undefined;
 
   /** `root` is the local gateway of the reserved log. If there is one, the caller keeps `routes` current. */
   constructor(root: Perform | undefined, forwarder: Forwarder) {
@@ -31,7 +33,7 @@ export class ShardRouter {
     if (name === 'spellings')
       return (await this.#spellings(request as RequestOf<'spellings'>)) as ResultOf<Name>;
     // A misdirected write is rejected only after its payload has been stored in the reserved log.
-    if (!this.#hasRoutes && isWrite(name)) await this.refresh();
+    if (!this.#hasRoutes && isWrite(name)) await this.#loadRoutes();
     for (;;) {
       const log = this.#logOf(name, request);
       if (log !== undefined) return await this.#forwarder.perform(log, name, request, signal);
@@ -60,7 +62,11 @@ export class ShardRouter {
 
   /** Needs no quorum if this process follows the reserved log, but may then lack the newest routes. */
   async knownRoutes(): Promise<readonly Route[]> {
-    return this.#hasRoutes ? this.routes : this.refresh();
+    return this.#hasRoutes ? this.routes : this.#loadRoutes();
+  }
+
+  #loadRoutes(): Promise<readonly Route[]> {
+    return (this.#firstRefresh ??= this.refresh().finally(() => (this.#firstRefresh = undefined)));
   }
 
   #logOf(name: Operation, request: object): string | undefined {

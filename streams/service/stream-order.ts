@@ -8,10 +8,10 @@ import type { Place } from './append-lane.js';
 import { AppendLane } from './append-lane.js';
 import { holdMs } from './gateway.js';
 
-/** A `change` runs alone. The calls of one consumer run one at a time, beside appends and those of other consumers. */
-export type CallKind = 'read' | 'append' | 'change' | `consumer ${string}`;
+/** A `change` runs alone, and consecutive updates share a turn of their own. The calls of one consumer run one at a time, beside appends and those of other consumers. */
+export type CallKind = 'read' | 'append' | 'change' | 'update' | `consumer ${string}`;
 
-interface StreamTurn {
+export interface StreamTurn {
   readonly turn: Turn<CallKind, AppendLane>;
   readonly place: Place | undefined;
   readonly startMs: number;
@@ -24,6 +24,7 @@ const outageMsMin = 0.8 * holdMs;
 
 function conflicts(one: CallKind, other: CallKind): boolean {
   if (one === 'change' || other === 'change') return true;
+  if (one === 'update' || other === 'update') return one !== other;
   return one === other ? one !== 'read' && one !== 'append' : one === 'read' || other === 'read';
 }
 
@@ -46,8 +47,8 @@ export class StreamOrder {
     return { turn, place, startMs: this.#clock.monotonicMs() };
   }
 
-  /** `error` is that of a call that has failed. */
-  leave({ turn, place, startMs }: StreamTurn, error?: unknown): void {
+  /** `error` is that of a call that has failed. Returns the outage with which the calls that wait behind it should fail. */
+  leave({ turn, place, startMs }: StreamTurn, error?: unknown): LogLogError | undefined {
     const failure = error instanceof LogLogError ? error : undefined;
     const isOutage =
       failure !== undefined &&
@@ -56,6 +57,7 @@ export class StreamOrder {
     const outage = turn.failure ?? (isOutage ? failure : undefined);
     place?.lane.remove(place, error === undefined || failure?.outcome === 'unknown', outage);
     turn.leave(outage);
+    return outage;
   }
 
   /** Resolves when the writes so far to the streams with the prefix have settled. */

@@ -51,6 +51,16 @@ export const streamMutations: readonly Mutation[] = [
     '{}',
     'appendAt',
   ]),
+  breaks(decisions, 'round-unconditional', 'appends several decisions on outdated messages', [
+    'index === 0 ? expect : undefined',
+    'index === 0 && expect === null ? expect : undefined',
+    'appendAt',
+  ]),
+  breaks(decisions, 'round-ignores-limit', 'decides on messages that a size limit has dropped', [
+    'history.hasSizeLimit === true',
+    'false',
+    'decisionsOf',
+  ]),
   breaks(decisions, 'load-without-beginning', 'returns the rest of a trimmed stream', [
     'start > 0',
     'false',

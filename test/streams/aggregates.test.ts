@@ -3,6 +3,7 @@ import t from 'tap';
 import { internal } from '../../client/internal.js';
 import { contentionMsMax } from '../../host/contention.js';
 import type { Streams } from '../../index.js';
+import { roundBytesMax } from '../../streams/api/stream-updates.js';
 import type { Operation } from '../../streams/service/operations.js';
 import { loadBytesMax } from '../../streams/state/stream-limits.js';
 import type { StreamRecord } from '../../streams/state/stream-record.js';
@@ -208,5 +209,86 @@ t.test(
     );
     t.ok(Math.abs(cluster.clock.monotonicMs() - startMs - contentionMsMax) < 1000);
     t.notOk((await streams.load('a')).messages.includes('mine'));
+  }),
+);
+
+t.test(
+  'waiting updates share a load and a command, and each keeps its own append and result',
+  simulated(async (t, { open }) => {
+    const streams = await open();
+    const operations = intercept(streams);
+    const refusal = new Error('refused');
+    const refuse = (messages: unknown[]): never => {
+      messages.length = 0;
+      throw refusal;
+    };
+    const [first, none, refused, aborted, last] = await Promise.all([
+      streams.update('a', count),
+      streams.update('a', () => []),
+      streams.update('a', refuse).catch((error: unknown) => error),
+      codeOf(streams.update('a', count, { signal: AbortSignal.abort() })),
+      streams.update('a', (all) => [all.length, 'last']),
+    ]);
+    t.strictSame(operations, ['locate', 'appendAll']);
+    t.strictSame([first.messages, none, refused, aborted], [[0], first, refusal, 'CANCELLED']);
+    t.strictSame(last, await streams.load('a'));
+    const appends = [];
+    for await (const { messages, nextOffset } of streams.read('a', { perAppend: true }))
+      appends.push({ messages, nextOffset });
+    t.strictSame(appends, [first, { ...last, messages: [1, 'last'] }]);
+
+    await streams.update('long', () => ['x'.repeat(roundBytesMax / 3)]);
+    operations.length = 0;
+    await Promise.all(Array.from({ length: 6 }, () => streams.update('long', count)));
+    t.equal(operations.filter((name) => name === 'appendAll').length, 2);
+  }),
+);
+
+t.test(
+  'a round that loses is repeated, and a later update does not rely on its load',
+  simulated(async (t, { open }) => {
+    const [streams, other] = [await open(), await open()];
+    await streams.update('a', count);
+    const rivals = [() => other.append('a', ['rival'])];
+    intercept(streams, (name) => name === 'appendAll' && rivals.shift()?.());
+    await Promise.all([streams.update('a', count), streams.update('a', count)]);
+    t.strictSame((await streams.load('a')).messages, [0, 'rival', 2, 3]);
+
+    let late: Promise<unknown> | undefined;
+    const trim = async (): Promise<void> => {
+      await other.trim('a', 'end');
+      late = codeOf(streams.update('a', count));
+    };
+    intercept(streams, (name) => name === 'append' && late === undefined && trim());
+    await streams.update('a', count);
+    t.equal(await late, 'OFFSET_TRIMMED');
+  }),
+);
+
+t.test(
+  'the updates of a round fail as they would one after another',
+  simulated(async (t, { open }) => {
+    const streams = await open();
+    const codesOf = (path: string, values: readonly unknown[]): Promise<unknown[]> =>
+      Promise.all(
+        values.map((value) =>
+          streams
+            .update(path, () => [value])
+            .then(
+              () => 'done',
+              ({ code }: { code: string }) => code,
+            ),
+        ),
+      );
+    await streams.create('size', { content: [1], maxBytes: 3 });
+    t.strictSame(await codesOf('size', [2, 3]), ['done', 'OFFSET_TRIMMED']);
+    const deep: unknown = JSON.parse('['.repeat(1500) + ']'.repeat(1500));
+    t.strictSame(await codesOf('a', [1, deep, 2]), ['done', 'INVALID_ARGUMENT', 'done']);
+    const [before, , after] = await Promise.all([
+      codesOf('a', [3]),
+      streams.trim('a', 'end'),
+      codesOf('a', [4]),
+    ]);
+    t.strictSame([before, after], [['done'], ['OFFSET_TRIMMED']]);
   }),
 );
