@@ -110,7 +110,7 @@ export class CommandCodec {
     this.#advisoryStart = Buffer.concat([advisoryMagic, this.#start.subarray(magic.length)]);
   }
 
-  encode({ kind, session, number, data }: Sent): Buffer {
+  encode({ kind, session, number, data }: Omit<Sent, 'data'> & { data: Uint8Array }): Buffer {
     const at = this.#start.length;
     const entry = machineEntries.allocate(at + fieldsBytes + data.length);
     const isAdvisory = kind === 'compare' || kind === 'digest';

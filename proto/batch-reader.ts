@@ -5,6 +5,7 @@
 import { hash } from 'node:crypto';
 import type { Bad, Batch, BatchHeader, BatchKind, Chain } from './batch-layout.js';
 import { batchKinds, batchMagic, batchVersion, chainBytes, fieldAt } from './batch-layout.js';
+import type { ChainPoint } from './chain-point.js';
 import { rangeChecksum } from './checksum.js';
 import { batchEntriesMax, bodyBytesMax, headerBytes } from './limits.js';
 
@@ -42,7 +43,7 @@ export class BatchReader {
 
   /** The position after the body, which may lie beyond `bytes`. */
   get endAt(): number {
-    return this.bodyAt + this.bodyBytes;
+    return this.at + headerBytes + this.#word(fieldAt.bodyBytes);
   }
 
   get kind(): BatchKind {
@@ -137,6 +138,13 @@ export class BatchReader {
     this.bytes.copy(chain.input, 0, at, at + chainBytes);
   }
 
+  /** The point at the end of the batch. */
+  point(): ChainPoint {
+    const chainAt = this.at + fieldAt.chain;
+    const chain = this.bytes.toString('hex', chainAt, chainAt + chainBytes);
+    return { end: this.offset + headerBytes + this.bodyBytes, chain };
+  }
+
   header(): BatchHeader {
     const { at, bytes } = this;
     return {
@@ -172,7 +180,8 @@ export class BatchReader {
   }
 
   #integer(field: number): number {
-    return this.#word(field) + this.#word(field + 4) * 2 ** 32;
+    const at = this.at + field;
+    return this.#view.getUint32(at, true) + this.#view.getUint32(at + 4, true) * 2 ** 32;
   }
 
   #isSafeInteger(field: number): boolean {

@@ -52,5 +52,5 @@ t.test('no other module detaches a buffer, except copies for another thread', as
     posting.filter((path) => !readText(path).includes('= transferable(')),
     [],
   );
-  t.same(matching(/portReplies\.release/), ['client/read/reader.ts']);
+  t.same(matching(/portReplies\.release/), ['client/command-log.ts', 'client/read/reader.ts']);
 });
