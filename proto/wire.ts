@@ -1,8 +1,9 @@
 /** Protocol buffer messages as plain objects, as the .proto files describe them. */
-import type { INamespace, Writer } from 'protobufjs/light.js';
+import type { INamespace, Reader, Writer } from 'protobufjs/light.js';
 import protobuf from 'protobufjs/light.js';
 import { assert, LogLogError } from './errors.js';
 import type { MessageParts } from './message-parts.js';
+import { layoutOf, newWriter, NumberReader, readFields, writeFields } from './wire-fields.js';
 
 /** Turns values into bytes and back. `decode` throws INVALID_ARGUMENT for anything malformed. */
 export interface Codec<Value> {
@@ -42,7 +43,8 @@ export interface Submessage {
   readonly tag: number;
   /** Appends the field to the writer's bytes, and returns all of them. */
   encodeAfter(writer: Writer, fields: object): Buffer;
-  decode(bytes: Buffer): object;
+  /** Reads the rest of the reader's bytes. */
+  decode(reader: Reader): object;
 }
 
 /** An enum of the .proto file: the values of these names count from 1. */
@@ -79,18 +81,10 @@ export class Schema {
 
   /** `Shape` must match the .proto file. `message` in schema.ts supplies the generated type. */
   message<Shape extends object>(name: string): WireMessage<Shape> {
-    const type = this.#root.lookupType(`${this.#package}.${name}`);
-    const integers = integersOf(type, name);
+    const layout = layoutOf(this.#root.lookupType(`${this.#package}.${name}`), name);
     return {
-      encode(fields) {
-        checkIntegers(integers, fields);
-        return finish(type.encode(fields));
-      },
-      decode(bytes) {
-        const fields = decodeFields(type, bytes);
-        checkIntegers(integers, fields);
-        return fields as Shape;
-      },
+      encode: (fields) => finish(writeFields(layout, fields)),
+      decode: (bytes) => readFields(layout, new NumberReader(bytes)) as Shape,
     };
   }
 
@@ -99,20 +93,14 @@ export class Schema {
     const { fieldsArray } = this.#root.lookupType(`${this.#package}.${name}`);
     return fieldsArray.flatMap(({ name: field, id, resolvedType: type }) => {
       if (!(type instanceof protobuf.Type)) return [];
-      const integers = integersOf(type, `${name}.${field}`);
+      const layout = layoutOf(type, `${name}.${field}`);
       const tag = (id << 3) | lengthDelimited;
       return {
         field,
         tag,
-        encodeAfter(writer: Writer, fields: object): Buffer {
-          checkIntegers(integers, fields);
-          return finish(type.encode(fields, writer.uint32(tag).fork()).ldelim());
-        },
-        decode(bytes: Buffer): object {
-          const fields = decodeFields(type, bytes);
-          checkIntegers(integers, fields);
-          return fields;
-        },
+        encodeAfter: (writer: Writer, fields: object): Buffer =>
+          finish(writeFields(layout, fields, writer.uint32(tag).fork()).ldelim()),
+        decode: (reader: Reader): object => readFields(layout, reader),
       };
     });
   }
@@ -120,17 +108,16 @@ export class Schema {
   /** Like `message`, for a message whose last field is bytes, which are its tail. */
   messageInParts<Shape extends object>(name: string): WireMessageInParts<Shape> {
     const type = this.#root.lookupType(`${this.#package}.${name}`);
-    const integers = integersOf(type, name);
+    const layout = layoutOf(type, name);
     const last = type.fieldsArray.at(-1);
     assert(last?.type === 'bytes', `${name} ends with bytes`);
     const tag = (last.id << 3) | lengthDelimited;
     return {
       ...this.message<Shape>(name),
       encodeInParts(fields) {
-        checkIntegers(integers, fields);
         const { [last.name]: tail, ...others } = fields as Readonly<Record<string, unknown>>;
         assert(Buffer.isBuffer(tail), `${name}.${last.name} is set`);
-        return [finish(type.encode(others).uint32(tag).uint32(tail.length)), tail];
+        return [finish(writeFields(layout, others).uint32(tag).uint32(tail.length)), tail];
       },
     };
   }
@@ -147,7 +134,7 @@ export class Schema {
     const tag = (id << 3) | lengthDelimited;
     return (fields) => {
       const [head, tail] = encodeInParts(fields);
-      const prefix = protobuf.Writer.create()
+      const prefix = newWriter()
         .uint32(tag)
         .uint32(head.length + tail.length);
       return [Buffer.concat([finish(prefix), head]), tail];
@@ -189,59 +176,4 @@ export function checkLength(bytes: Buffer, byteCount: number, name: string): Buf
     throw malformed(`${name} must have ${byteCount} bytes, got ${bytes.length}`);
   }
   return bytes;
-}
-
-function decodeFields(type: protobuf.Type, bytes: Buffer): object {
-  try {
-    return type.toObject(type.decode(bytes), { longs: Number, defaults: true });
-  } catch (cause) {
-    throw malformed(`message cannot be decoded as ${type.name}`, cause);
-  }
-}
-
-/** By name, the fields that hold integers up to `max`, or messages with such fields. */
-type IntegerFields = ReadonlyMap<string, IntegerField>;
-
-interface IntegerField {
-  readonly path: string;
-  readonly max: number;
-  readonly inside: IntegerFields | undefined;
-}
-
-const integerMaxima = new Map([
-  ['uint32', 2 ** 32 - 1],
-  ['fixed32', 2 ** 32 - 1],
-  ['uint64', Number.MAX_SAFE_INTEGER],
-]);
-
-function integersOf(type: protobuf.Type, typePath: string): IntegerFields {
-  const integers = new Map<string, IntegerField>();
-  for (const { name, resolvedType, type: typeName } of type.fieldsArray) {
-    const path = `${typePath}.${name}`;
-    const inside =
-      resolvedType instanceof protobuf.Type ? integersOf(resolvedType, path) : undefined;
-    const max = integerMaxima.get(typeName) ?? 0;
-    if (max > 0 || (inside?.size ?? 0) > 0) integers.set(name, { path, max, inside });
-  }
-  return integers;
-}
-
-/**
- * Without this the encoder would wrap a number out of range, and the decoder round it, silently. It iterates over the
- * message rather than the schema, in which most fields are absent alternatives.
- */
-function checkIntegers(integers: IntegerFields, message: object): void {
-  for (const name in message) {
-    const field = integers.get(name);
-    const value = (message as Readonly<Record<string, unknown>>)[name];
-    if (field === undefined || value === undefined || value === null) continue;
-    if (Array.isArray(value)) for (const item of value) checkValue(field, item);
-    else checkValue(field, value);
-  }
-}
-
-function checkValue({ path, max, inside }: IntegerField, value: unknown): void {
-  if (inside !== undefined) return checkIntegers(inside, value as object);
-  if (Number.isSafeInteger(value) && (value as number) >= 0 && (value as number) <= max) return;
-  throw malformed(`${path} must be an integer from 0 to ${max}, got ${String(value)}`);
 }
