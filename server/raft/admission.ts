@@ -14,7 +14,8 @@ import type { Message, NodeId, PeerState } from './types.js';
 import { nothingCommitted } from './witnesses.js';
 
 export function findLink(core: Core, peer: NodeId): Link | undefined {
-  return core.state.links.find((link) => link.peer === peer);
+  for (const link of core.state.links) if (link.peer === peer) return link;
+  return undefined;
 }
 
 /** Records the peer as this incarnation, and drops what is known of another one. */
@@ -84,8 +85,9 @@ export function isHypothetical(message: Message): boolean {
  */
 export function isAdmittedPeer(core: Core, { peer, incarnation, superseded }: Link): boolean {
   const { role, log } = core.state;
-  if (superseded || !isCurrent(membershipOf(log), peer, incarnation)) return false;
-  if (role.type !== 'leader') return true;
+  const membership = membershipOf(log);
+  if (superseded || !isCurrent(membership, peer, incarnation)) return false;
+  if (role.type !== 'leader' || membership.end <= log.commitOffset) return true;
   const settled = log.memberships.findLast(
     ({ offset, end }) => offset < role.startOffset || end <= log.commitOffset,
   );

@@ -46,7 +46,7 @@ export const incarnationMutations: readonly Mutation[] = [
     'incarnations are admitted',
     'any-incarnation-counts',
     'counts another incarnation than the one that was admitted last',
-    ['!isCurrent(membershipOf(log), peer, incarnation)', 'false', 'isAdmittedPeer'],
+    ['!isCurrent(membership, peer, incarnation)', 'false', 'isAdmittedPeer'],
   ),
   breaks(
     'incarnations end',
