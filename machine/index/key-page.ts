@@ -116,13 +116,13 @@ export class KeyPage {
     const { prefix } = this;
     if (!key.startsWith(prefix)) return key < prefix ? ~0 : ~this.count;
     const length = encodeUnits(key, prefix.length);
-    const [wanted, bytes] = [scratch, this.#bytes];
+    const [wanted, bytes, view] = [scratch, this.#bytes, this.#view];
     let low = 0;
     let high = this.count;
     while (low < high) {
       const middle = (low + high) >>> 1;
-      const end = this.#endBefore(middle + 1);
-      const ownLength = end - this.#endBefore(middle);
+      const end = view.getUint32(middle * slotBytes, true);
+      const ownLength = middle === 0 ? end : end - view.getUint32((middle - 1) * slotBytes, true);
       const start = bytes.length - end;
       const shared = Math.min(ownLength, length);
       let order = 0;

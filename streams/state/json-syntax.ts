@@ -27,6 +27,9 @@ const hexDigits = byteSet('0123456789abcdefABCDEF');
 const escapes = byteSet('"\\/bfnrt');
 const exponents = byteSet('eE');
 const signs = byteSet('+-');
+/** The bytes that stand for themselves in a string. */
+const plain = new Uint8Array(256).fill(1, firstPrintable);
+plain[quote] = plain[backslash] = 0;
 const keywords = new Map(['true', 'false', 'null'].map((word) => [code(word), word]));
 
 /** Throws INVALID_ARGUMENT unless `text` is one JSON value with at most `depthMax` levels of arrays and objects. */
@@ -105,12 +108,16 @@ class Scanner {
 
   #string(): void {
     this.#expect(quote);
+    const text = this.#text;
     for (;;) {
-      const byte = this.#peek();
+      let at = this.#at;
+      while (plain[text[at] ?? 0] === 1) at += 1;
+      this.#at = at;
+      const byte = text[at] ?? 0;
       if (byte < firstPrintable) this.#fail();
       this.#at += 1;
       if (byte === quote) return;
-      if (byte !== backslash || this.#takeOneOf(escapes)) continue;
+      if (this.#takeOneOf(escapes)) continue;
       this.#expect(unicodeEscape);
       for (let i = 0; i < 4; i += 1) if (!this.#takeOneOf(hexDigits)) this.#fail();
     }
@@ -136,7 +143,7 @@ class Scanner {
   }
 
   #take(byte: number): boolean {
-    if (this.#peek() !== byte) return false;
+    if (this.#text[this.#at] !== byte) return false;
     this.#at += 1;
     return true;
   }
@@ -148,11 +155,12 @@ class Scanner {
   }
 
   #skip(set: Uint8Array): void {
-    while (set[this.#peek()] === 1) this.#at += 1;
+    while (set[this.#text[this.#at] ?? 0] === 1) this.#at += 1;
   }
 
   #expect(byte: number): void {
-    if (!this.#take(byte)) this.#fail();
+    if (this.#text[this.#at] !== byte) this.#fail();
+    this.#at += 1;
   }
 
   #fail(): never {
