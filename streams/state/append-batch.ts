@@ -12,7 +12,7 @@ export function encodeBatch(appends: readonly BatchedAppend[]): Buffer {
   return encodeCommand(batchOf(appends), ...appends.map(({ bytes }) => bytes));
 }
 
-export function batchOf(appends: readonly BatchedAppend[]): BatchCommand {
+function batchOf(appends: readonly BatchedAppend[]): BatchCommand {
   const settings: BatchCommand['settings'][number][] = [];
   let previous: AppendCommand | undefined;
   const items = appends.map(({ command, bytes }) => {

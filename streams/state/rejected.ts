@@ -94,7 +94,9 @@ export class Rejected extends Error {
   }
 }
 
-export function isAccepted(reply: Reply): reply is Accepted {
+export function isAccepted<Stream>(
+  reply: Reply<Stream>,
+): reply is Reply<Stream> & { readonly code: Acceptance } {
   const { code } = reply;
   return code === 'DONE' || code === 'PRODUCED' || code === 'CREATED' || code === 'EXISTED';
 }

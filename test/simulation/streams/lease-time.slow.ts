@@ -8,7 +8,7 @@ import { awaitWork } from '../../../streams/service/group-reads.js';
 import { openGateway } from '../../../streams/service/open-gateway.js';
 import { waitsPerNodeMax } from '../../../host/router.js';
 import { RelayClient } from '../../../streams/routing/relay-client.js';
-import { decodeFrames, encodeFrame } from '../../../streams/routing/relay-frames.js';
+import { decodeFrame, encodeFrame } from '../../../streams/routing/relay-frames.js';
 import { groupsIn } from '../../../streams/state/groups.js';
 import type { Settlement } from '../../../streams/state/leases.js';
 import { ProcessClock } from '../../../testing/process-clock.js';
@@ -311,7 +311,7 @@ t.test('workers share the limit on relayed waits, and poll beyond it', async (t)
   const clock = new VirtualClock();
   let waiting = 0;
   const relay = async ({ payload }: { payload: Buffer }) => {
-    if (!('isPoll' in Object(decodeFrames(payload)[0]?.value))) {
+    if (!('isPoll' in Object(decodeFrame(payload).value))) {
       waiting += 1;
       await forever();
     }
