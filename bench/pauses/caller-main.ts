@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
 import type { LogLog } from '../../index.js';
-import type { Caller, CallerPlan, Leader } from './caller.js';
+import type { Caller, CallerPlan, Leader, Load } from './caller.js';
 import { etcdCaller } from './etcd-caller.js';
 import { jetstreamCaller } from './jetstream-caller.js';
 import { loglogCaller, openLogLog } from './loglog-caller.js';
@@ -15,7 +15,7 @@ import { steps } from './transfer-steps.js';
 
 export interface Commands {
   open(): Promise<void>;
-  start(): Promise<void>;
+  start(load: Load): Promise<void>;
   leader(): Promise<Leader>;
   take(): Measurement;
   /** Writes this many bytes ten times a second, whether or not the earlier writes have completed. */
@@ -37,7 +37,7 @@ const commands: Commands = {
     if (plan.system === 'loglog') caller = loglogCaller((loglog = await openLogLog(plan)), plan);
     else caller = await (plan.system === 'etcd' ? etcdCaller : jetstreamCaller)(plan);
   },
-  start: () => caller.start(meter),
+  start: (load) => caller.start(meter, load),
   leader: () => caller.leader(),
   take: () => meter.take(),
   fill(bytes) {

@@ -23,9 +23,12 @@ export interface Leader {
   readonly term?: number;
 }
 
+/** `common` is what every system has: a loop that sets and gets a key, and a watch of that key. */
+export type Load = 'common' | 'all';
+
 export interface Caller {
-  /** Resolves when every feature has succeeded once. They continue until the process ends. */
-  start(meter: Meter): Promise<void>;
+  /** Resolves when every feature of the load has succeeded once. They continue until the process ends. */
+  start(meter: Meter, load: Load): Promise<void>;
   /** Writes data that only makes the log grow. */
   fill(data: Buffer): PromiseLike<unknown>;
   leader(): Promise<Leader>;

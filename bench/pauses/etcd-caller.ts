@@ -5,6 +5,7 @@ import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import type { Caller, CallerPlan } from './caller.js';
 import { addressesOf } from './caller.js';
+import { commonFeatures } from './meter.js';
 
 /** The part of `etcd3` that is used. The package is not a dependency. */
 interface Etcd {
@@ -29,7 +30,7 @@ export async function etcdCaller(plan: CallerPlan): Promise<Caller> {
   const etcd = new Etcd3({ hosts: addressesOf(plan) });
   await etcd.get(name);
   return {
-    async start(meter) {
+    async start(meter, load) {
       (await etcd.watch().key(name).create())
         .on('put', ({ value }: { value: Buffer }) => meter.mark('watch', Number(value.toString())))
         .on('error', (error) => meter.fail(error));
@@ -37,12 +38,13 @@ export async function etcdCaller(plan: CallerPlan): Promise<Caller> {
         await etcd.put(name).value(String(performance.now()));
         await etcd.get(name);
       }, 'keys');
-      meter.repeat(async () => {
-        const lease = etcd.lease(leaseSeconds);
-        await lease.put(`lock/${name}`).value('');
-        await meter.hold(once(lease, 'lost'));
-      });
-      await meter.untilRunning(['keys', 'watch']);
+      if (load === 'all')
+        meter.repeat(async () => {
+          const lease = etcd.lease(leaseSeconds);
+          await lease.put(`lock/${name}`).value('');
+          await meter.hold(once(lease, 'lost'));
+        });
+      await meter.untilRunning(commonFeatures);
     },
     fill: (data) => etcd.put('filler').value(data),
     async leader() {

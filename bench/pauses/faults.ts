@@ -44,12 +44,15 @@ export function runFault(name: FaultName, options: FaultOptions): Promise<FaultR
   return Site.during({ ...options, hasVolumes: kind === 'hung' }, async (site) => {
     const clients = await Promise.all([site.addClient(), site.addClient(), site.addClient()]);
     for (const client of clients) await site.leader(client);
-    await Promise.all([...clients, ...site.members].map((caller) => caller.run('start')));
+    // CPU time decides the pauses of an overload, so every system gets the same callers and calls.
+    const load = name === 'overload' ? 'common' : 'all';
+    const embedders = load === 'all' ? site.members : [];
+    await Promise.all([...clients, ...embedders].map((caller) => caller.run('start', load)));
     await sleep(warmUpMs);
     const leader = await site.leader(clients[0]);
     const node = site.nodes.find(({ plan }) => (plan.id === leader.id) === (role === 'leader'));
     ok(node);
-    const members = site.members.filter((member) => kind !== 'killed' || member !== node.process);
+    const members = embedders.filter((member) => kind !== 'killed' || member !== node.process);
     await take([...clients, ...members]);
 
     if (kind === 'killed') await node.process.kill();

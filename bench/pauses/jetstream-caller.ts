@@ -3,6 +3,7 @@ import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import type { Caller, CallerPlan, Leader } from './caller.js';
 import { addressesOf } from './caller.js';
+import { commonFeatures } from './meter.js';
 
 type Messages = Promise<AsyncIterable<{ string(): string; ack(): void }>>;
 
@@ -53,7 +54,16 @@ export async function jetstreamCaller(plan: CallerPlan): Promise<Caller> {
   await api(connection, `CONSUMER.DURABLE.CREATE.log.${name}`, { stream_name: 'log', config });
   const bucket = await new nats.Kvm(connection).create('keys', { replicas: servers.length });
   return {
-    async start(meter) {
+    async start(meter, load) {
+      meter.repeat(
+        () => bucket.put(name, String(performance.now())).then(() => bucket.get(name)),
+        'keys',
+      );
+      meter.repeat(async () => {
+        for await (const entry of await bucket.watch({ key: name }))
+          meter.mark('watch', Number(entry.string()));
+      });
+      if (load === 'common') return meter.untilRunning(commonFeatures);
       meter.repeat(() => client.publish(subject, String(performance.now())), 'append');
       meter.repeat(async () => {
         const ordered = await client.consumers.get('log', { filter_subjects: subject });
@@ -65,14 +75,6 @@ export async function jetstreamCaller(plan: CallerPlan): Promise<Caller> {
           meter.mark('group', Number(message.string()));
           message.ack();
         }
-      });
-      meter.repeat(
-        () => bucket.put(name, String(performance.now())).then(() => bucket.get(name)),
-        'keys',
-      );
-      meter.repeat(async () => {
-        for await (const entry of await bucket.watch({ key: name }))
-          meter.mark('watch', Number(entry.string()));
       });
       await meter.untilRunning(['append', 'follow', 'group', 'keys', 'watch']);
     },

@@ -9,7 +9,7 @@ import { importFrom } from '../checkout.js';
 import type { Caller, CallerPlan } from './caller.js';
 import { addressesOf } from './caller.js';
 import type { Meter } from './meter.js';
-import { features } from './meter.js';
+import { commonFeatures, features } from './meter.js';
 
 export async function openLogLog(plan: CallerPlan): Promise<Package.LogLog> {
   const { member, servers, checkout, electionTimeoutMs } = plan;
@@ -27,9 +27,11 @@ export async function openLogLog(plan: CallerPlan): Promise<Package.LogLog> {
 
 export function loglogCaller(loglog: Package.LogLog, plan: CallerPlan): Caller {
   return {
-    async start(meter) {
+    async start(meter, load) {
+      useKeys(loglog, plan, meter);
+      if (load === 'common') return meter.untilRunning(commonFeatures);
       await Promise.all(
-        [useLog, useStreams, useKeys, useJobs].map((use) => use(loglog, plan, meter)),
+        [useLog, useStreams, useLock, useJobs].map((use) => use(loglog, plan, meter)),
       );
       await meter.untilRunning(features);
     },
@@ -78,15 +80,18 @@ async function useStreams(
   });
 }
 
-async function useKeys(
-  { keys, locks }: Package.LogLog,
-  { name }: CallerPlan,
-  meter: Meter,
-): Promise<void> {
+function useKeys({ keys }: Package.LogLog, { name }: CallerPlan, meter: Meter): void {
   meter.repeat(() => keys.set(name, performance.now()).then(() => keys.get(name)), 'keys');
   meter.repeat(async () => {
     for await (const { value } of keys.watch(name)) meter.mark('watch', Number(value));
   });
+}
+
+async function useLock(
+  { locks }: Package.LogLog,
+  { name }: CallerPlan,
+  meter: Meter,
+): Promise<void> {
   await new Promise<void>((onHeld) =>
     meter.repeat(() =>
       locks.request(name, ({ signal }) => {

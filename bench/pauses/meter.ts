@@ -4,6 +4,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 export const features = ['append', 'follow', 'stream', 'group', 'keys', 'watch', 'job'] as const;
 export type Feature = (typeof features)[number];
 
+export const commonFeatures: readonly Feature[] = ['keys', 'watch'];
+
 export interface Pause {
   readonly ms: number;
   /** The pause had not ended when the measurement did. */
