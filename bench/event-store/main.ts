@@ -10,8 +10,18 @@ import { startClusterFor } from '../keys/clusters.js';
 import { median, pairedRatio, ratioText } from '../ratio.js';
 import { table } from '../report.js';
 import { inDirectory } from '../run.js';
-import type { EventStore, Group, Version } from './stores.js';
 import { jetStreamStore, loglogStore } from './stores.js';
+import {
+  conditionalTurn,
+  during,
+  eventOf,
+  eventsPerOrder,
+  fill,
+  inFlight,
+  rateOf,
+  replayTurn,
+  writers,
+} from './turns.js';
 
 interface Flags {
   readonly clients: string;
@@ -20,10 +30,6 @@ interface Flags {
   readonly rounds: number;
   readonly seconds: number;
 }
-
-const eventsPerOrder = 10;
-const writers = 20;
-const inFlight = 256;
 
 const command = new Command('event-store')
   .description('compares an event store on streams with one on JetStream')
@@ -37,82 +43,6 @@ const command = new Command('event-store')
   .addOption(number('--open <count>', 'orders whose events are interleaved', countRange, 1000))
   .addOption(number('--rounds <count>', 'turns of each system', countRange, 7))
   .addOption(number('--seconds <count>', 'duration of a turn of appends', countRange, 2));
-
-/** About 100 bytes. */
-function eventOf(order: string, step: number): object {
-  return {
-    type: 'line-added',
-    order,
-    step,
-    sku: `sku-${(step * 7919) % 10_007}`,
-    quantity: 1 + step,
-    note: 'leave at the door',
-  };
-}
-
-/** Calls `work` from concurrent loops while `goesOn` is true. Returns the calls per second. */
-async function rateOf(
-  loops: number,
-  goesOn: (calls: number) => boolean,
-  work: (loop: number, call: number) => Promise<unknown>,
-): Promise<number> {
-  const startMs = performance.now();
-  let calls = 0;
-  const run = async (_: unknown, loop: number): Promise<void> => {
-    while (goesOn(calls)) await work(loop, calls++);
-  };
-  await Promise.all(Array.from({ length: loops }, run));
-  return (1000 * calls) / (performance.now() - startMs);
-}
-
-function during(seconds: number): () => boolean {
-  const endMs = performance.now() + 1000 * seconds;
-  return () => performance.now() < endMs;
-}
-
-let lastOrder = 0;
-
-/** Each writer completes one order after another, and names the version that each event follows. */
-function conditionalTurn(store: EventStore, seconds: number): Promise<number> {
-  const orders = new Map<number, { name: string; step: number; version: Version | null }>();
-  return rateOf(writers, during(seconds), async (writer) => {
-    const order = orders.get(writer) ?? { name: String((lastOrder += 1)), step: 0, version: null };
-    const { name, step } = order;
-    const version = await store.append('written', name, eventOf(name, step), order.version);
-    if (step + 1 === eventsPerOrder) orders.delete(writer);
-    else orders.set(writer, { name, step: step + 1, version });
-  });
-}
-
-/** Writes one event to each open order in turn. */
-async function fill(
-  store: EventStore,
-  group: Group,
-  orders: number,
-  open: number,
-  steps: number,
-): Promise<void> {
-  for (let first = 0; first < orders; first += open) {
-    const count = Math.min(open, orders - first);
-    for (let step = 0; step < steps; step += 1) {
-      await rateOf(
-        inFlight,
-        (calls) => calls < count,
-        (_, call) => {
-          const name = `o${first + call}`;
-          return store.append(group, name, eventOf(name, step), step === 0 ? null : undefined);
-        },
-      );
-    }
-  }
-}
-
-async function replayTurn(store: EventStore, expected: number): Promise<number> {
-  const startMs = performance.now();
-  const count = await store.replay();
-  if (count !== expected) throw new Error(`the replay has ${count} of ${expected} events`);
-  return (1000 * count) / (performance.now() - startMs);
-}
 
 /** The two sides take turns in alternating order, after one round of warm-up. */
 async function row(

@@ -46,9 +46,9 @@ function load<Name extends keyof Packages>(clients: string, name: Name): Package
 
 /** Throws unless the clients are installed in this directory. */
 export function checkClients(clients: string): void {
-  const names = ['etcd3', '@nats-io/transport-node', '@nats-io/kv'] as const;
+  const names = ['etcd3', '@nats-io/transport-node', '@nats-io/jetstream', '@nats-io/kv'];
   try {
-    for (const name of names) load(clients, name);
+    for (const name of names) createRequire(join(clients, 'package.json')).resolve(name);
   } catch (cause) {
     throw new Error(
       `run 'npm install --prefix ~/clients ${names.join(' ')}', and pass --clients ~/clients`,

@@ -1,6 +1,7 @@
-/** The table of the README: absolute figures of the log and of keys, and the row in which LogLog is furthest behind Redis. */
+/** The table of the README: absolute figures of the log, the event store and keys, and the row in which LogLog is furthest behind Redis. */
 import { table } from '../report.js';
-import type { Turns } from './layout.js';
+import { conditionalRow } from './clusters.js';
+import type { TableName, Turns } from './layout.js';
 import { figureIn, ratioIn } from './layout.js';
 
 const logTitles = {
@@ -20,11 +21,10 @@ const systems = {
   redis: 'Redis',
 };
 
-export function headlinesOf(
-  log: readonly Turns[],
-  clusterKeys: readonly Turns[],
-  keys: readonly Turns[],
-): string[] {
+export const headlineTables: readonly TableName[] = ['log', 'events', 'cluster-keys', 'keys'];
+
+export function headlinesOf(tables: Partial<Record<TableName, Turns[]>>): string[] {
+  const { log = [], events = [], 'cluster-keys': clusterKeys = [], keys = [] } = tables;
   const rows = Object.entries(logTitles).map(([row, title]) => [
     title,
     ...Object.keys(systems).map((system) => figureIn(log, row, system)),
@@ -40,6 +40,13 @@ export function headlinesOf(
   return table([
     ['Workload', ...Object.values(systems)],
     ...rows,
+    [
+      conditionalRow,
+      figureIn(events, conditionalRow, 'loglog'),
+      '–',
+      figureIn(events, conditionalRow, 'nats'),
+      '–',
+    ],
     ...keyRows,
     [keyTitleOf(worst), own, '–', '–', redis],
   ]);

@@ -38,6 +38,8 @@ export const layouts = {
   jobs: [...ofOneNode, ['÷ PostgreSQL', 'embedded', 'postgres'], ...ofThreeNodes],
   keys: [...ofOneNode, ...ofThreeNodes],
   'cluster-keys': [...ofCluster, ['÷ etcd', 'loglog', 'etcd'], ['÷ NATS KV', 'loglog', 'nats']],
+  events: [...ofCluster, ['÷ JetStream, synced', 'loglog', 'nats']],
+  emulated: [...ofCluster, ['÷ NATS', 'loglog', 'nats']],
 } satisfies Record<string, readonly Column[]>;
 
 export type TableName = keyof typeof layouts;

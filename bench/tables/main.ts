@@ -15,7 +15,7 @@ import { checkClients } from '../keys/cluster-clients.js';
 import { checkDisk, idleMachine } from '../machine.js';
 import { writeReport } from '../report.js';
 import { inDirectory } from '../run.js';
-import { headlinesOf } from './headlines.js';
+import { headlinesOf, headlineTables } from './headlines.js';
 import type { TableName, Turns } from './layout.js';
 import { layouts, ratioIn, tableOf } from './layout.js';
 
@@ -40,6 +40,11 @@ const page = 'docs/BENCHMARKS.md';
 const tableNames = Object.keys(layouts) as TableName[];
 const publishedRunsMin = 4;
 
+/** Each runs the rest of the command line, with a round trip of 1 ms and with `TMPDIR` on a disk whose flush takes as long. */
+const emulators = ['slow-network.sh', 'slow-disk.sh'].map((name) =>
+  join(repositoryRoot, 'bench', 'single', name),
+);
+
 const command = new Command(script)
   .description('measures the tables of docs/BENCHMARKS.md, with a second LogLog as the control')
   .addOption(names('--only <table,...>', 'tables', tableNames))
@@ -57,10 +62,11 @@ function runOnce(
   return inDirectory(parent, 'turns', async (directory) => {
     const output = join(directory, 'turns.json');
     const program = fileURLToPath(new URL('run-main.js', import.meta.url));
-    const child = spawn(process.execPath, [program, name, parent, output, resolve(clients)], {
-      stdio: 'inherit',
-    });
-    const interrupt = (): void => void child.kill();
+    const run = [process.execPath, program, name, parent, output, resolve(clients)];
+    const [file = '', ...args] = name === 'emulated' ? [...emulators, ...run] : run;
+    // In a process group of its own, so that an interruption reaches the run behind the emulators.
+    const child = spawn(file, args, { stdio: 'inherit', detached: true });
+    const interrupt = (): void => void process.kill(-(child.pid ?? NaN));
     signal.addEventListener('abort', interrupt);
     const [status] = (await once(child, 'exit')) as [number | null];
     signal.removeEventListener('abort', interrupt);
@@ -71,7 +77,8 @@ function runOnce(
 
 async function measure(saved: Saved, flags: Flags, signal: AbortSignal): Promise<void> {
   const { only = tableNames, directory, json } = flags;
-  if (only.includes('cluster-keys')) checkClients(resolve(flags.clients));
+  if (only.some((name) => ['cluster-keys', 'events', 'emulated'].includes(name)))
+    checkClients(resolve(flags.clients));
   await checkDisk(directory);
   const machine = await idleMachine(directory);
   for (let count = 1; count <= flags.runs; count += 1) {
@@ -94,8 +101,8 @@ async function publish({ conditions, tables }: Saved): Promise<void> {
     const lines = tableOf(name, tables[name] ?? []);
     await writeReport(`${script} --only ${name}`, `${lines.join('\n')}\n`, page);
   }
-  if (isComplete('log') && isComplete('cluster-keys') && isComplete('keys')) {
-    const lines = headlinesOf(tables.log ?? [], tables['cluster-keys'] ?? [], tables.keys ?? []);
+  if (headlineTables.every(isComplete)) {
+    const lines = headlinesOf(tables);
     await writeReport(script, `${lines.join('\n')}\n`, 'README.md');
   }
   if (!isComplete('log') || !isComplete('http')) return;

@@ -1,5 +1,6 @@
 /** The process of one run of `npm run bench -- tables`. It writes its turns to a file. */
 import { writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { Command } from 'commander';
 import { runProgram } from '../command.js';
 import type { Defer } from '../jobs/backends.js';
@@ -17,7 +18,7 @@ const [name, parent, output, clients] = process.argv.slice(2) as [
 await runProgram(
   new Command().arguments('<table> <directory> <output> <clients>'),
   (_flags, signal) =>
-    inDirectory(parent, name, async (directory) => {
+    inDirectory(name === 'emulated' ? tmpdir() : parent, name, async (directory) => {
       const stops: Parameters<Defer>[0][] = [];
       const defer: Defer = (stop) => stops.unshift(stop);
       try {
@@ -30,5 +31,5 @@ await runProgram(
       }
     }),
   // These stand for an application, which runs with V8's default flags.
-  { tunesV8: !['jobs', 'keys', 'cluster-keys'].includes(name) },
+  { tunesV8: name === 'log' || name === 'http' },
 );
