@@ -39,10 +39,19 @@ export function urlOf(port: number, host = localHost): string {
 export class ServerProcess extends Subprocess {
   readonly #logFile: string;
 
-  constructor(command: string, args: readonly string[], { directory }: ServerPlan) {
+  constructor(
+    command: string,
+    args: readonly string[],
+    { directory }: ServerPlan,
+    variables?: NodeJS.ProcessEnv,
+  ) {
     const file = join(directory, 'log.txt');
     // Inherited variables could tune a server, or make it export telemetry.
-    super(command, args, { cwd: directory, env: { PATH: process.env['PATH'] }, log: { file } });
+    super(command, args, {
+      cwd: directory,
+      env: { PATH: process.env['PATH'], ...variables },
+      log: { file },
+    });
     this.#logFile = file;
     const kill = () => this.signal('SIGKILL');
     process.once('exit', kill);

@@ -7,6 +7,7 @@ import { repositoryRoot } from '../../test/project/repository.js';
 import type { CertificateFiles } from '../../test/support/certificates.js';
 import { TestAuthority } from '../../test/support/certificates.js';
 import type { Defer } from '../jobs/backends.js';
+import type { MemoryLimits } from '../memory-limit.js';
 import type { ServerPlan } from '../servers.js';
 import { eventually, killServers, planServers, ServerProcess, versionOf } from '../servers.js';
 import type { KeyValueStore, Target } from './cluster-clients.js';
@@ -26,6 +27,7 @@ interface ClusterOptions {
   readonly clients: string;
   /** Adds mutual TLS and 1 ms in each direction to every link. */
   readonly isRemote: boolean;
+  readonly limits?: MemoryLimits;
 }
 
 const programs = { loglog: process.execPath, etcd: 'etcd', nats: 'nats-server' };
@@ -101,7 +103,7 @@ export function startCluster(
 /** Like `startCluster`, with another client. `connect` must reject until the cluster is ready. */
 export async function startClusterFor<Client>(
   name: SystemName,
-  { directory, defer, clients, isRemote }: ClusterOptions,
+  { directory, defer, clients, isRemote, limits }: ClusterOptions,
   connect: (target: Target) => Promise<Client>,
 ): Promise<Client | undefined> {
   if ((await versionOf(programs[name], ['--version'])) === undefined) return undefined;
@@ -117,9 +119,10 @@ export async function startClusterFor<Client>(
       tls: await ca?.nodes(plan.id),
     })),
   );
-  const servers = members.map(
-    (own) => new ServerProcess(programs[name], argumentsOf[name](own, members), own),
-  );
+  const servers = members.map((own) => {
+    const line = [programs[name], argumentsOf[name](own, members)] as const;
+    return new ServerProcess(...(limits?.apply(line) ?? line), own);
+  });
   defer(() => killServers(servers));
   const tls = await ca?.client('bench');
   return eventually(servers, () => connect({ members, tls, clients, defer }));

@@ -29,6 +29,11 @@ export function residentBytes(id: number): { readonly now: number; readonly peak
   return { now: 1024 * field(id, 'status', 'VmRSS'), peak: 1024 * field(id, 'status', 'VmHWM') };
 }
 
+/** The resident memory without mapped files, which the kernel can evict when a process reaches its limit. */
+export function anonymousBytes(id: number): number {
+  return 1024 * field(id, 'status', 'RssAnon');
+}
+
 export function loopbackBytes(): number {
   return Number(/^\s*lo:\s*(\d+)/m.exec(readFileSync('/proc/net/dev', 'utf8'))?.[1]);
 }
