@@ -6,6 +6,7 @@ import {
   emitWarning,
   processName,
   systemClock,
+  systemMemoryLimit,
   systemRandom,
 } from '../common/system.js';
 import { loadTracing } from '../common/tracing.js';
@@ -66,6 +67,7 @@ export async function connect(
     backgroundTimers,
     emitWarning,
     processName: processName(),
+    memoryLimitBytes: systemMemoryLimit(),
     random: systemRandom,
     seeds: parseAddresses(cluster, secret === undefined ? undefined : defaultClientPort),
     ...(clusterId !== undefined && { clusterId }),

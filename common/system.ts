@@ -6,6 +6,7 @@ import timers from 'node:timers';
 import { isMainThread } from 'node:worker_threads';
 import type { Clock, RandomSource } from './clock.js';
 import { addHandle, removeHandle } from './keep-alive.js';
+import { memoryLimitOf } from './memory-limit.js';
 
 // Taken now, because the fake timers of an application's tests would otherwise stop the client.
 const { setTimeout, clearTimeout, setImmediate } = timers;
@@ -66,6 +67,11 @@ export const systemRandom: RandomSource = {
   // Unlike randomBytes, randomInt draws from a cache.
   fraction: () => randomInt(2 ** 47) / 2 ** 47,
 };
+
+/** The memory limit of this process's container or service, if it has one. */
+export function systemMemoryLimit(): number | undefined {
+  return memoryLimitOf(process.constrainedMemory());
+}
 
 /** How operators find this process. */
 export function processName(): string {

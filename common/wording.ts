@@ -1,5 +1,6 @@
 /** The terms and units that the command line and the console share. The page imports this, so it uses no Node.js API. */
 import type { GroupLag } from './group-lag.js';
+import { memoryLimitBytesMin } from './memory-limit.js';
 import { formatDuration } from './parse/duration.js';
 
 const binaryUnits = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB'];
@@ -118,4 +119,10 @@ export function groupStateOf(
 /** Commands and pages name a queue without BullMQ's default prefix. The name itself cannot contain a colon. */
 export function queueName(stored: string): string {
   return /^bull:([^:]+)$/.exec(stored)?.[1] ?? stored;
+}
+
+/** Describes a memory limit that is too low, with the remedy. */
+export function memoryShortageOf(id: string, limitBytes = Infinity): string | undefined {
+  if (limitBytes >= memoryLimitBytesMin) return undefined;
+  return `${id} has a memory limit of ${formatSize(limitBytes)}, and may be killed under load; raise it to at least ${formatSize(memoryLimitBytesMin)}`;
 }

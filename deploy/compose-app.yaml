@@ -15,7 +15,7 @@ x-replica: &replica
   restart: unless-stopped
   # Running jobs get 30 s to finish. By default, Docker kills a container after 10 s.
   stop_grace_period: 40s
-  # A small application and its node need up to 550 MiB of this.
+  # A small application and its node use up to 550 MiB of this, and need at least 320 MiB.
   mem_limit: 1g
   healthcheck:
     # The image has no curl. A probe needs no credentials, and sends none.

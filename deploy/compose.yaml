@@ -17,6 +17,7 @@ x-node: &node
   restart: unless-stopped
   # A node hands over leadership and stops within 5 s.
   stop_grace_period: 15s
+  # A node needs at least 320 MiB, and has smaller caches below 768 MiB.
   mem_limit: 1g
   healthcheck:
     # The image has no curl. A probe needs no credentials, and sends none.

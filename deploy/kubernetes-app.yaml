@@ -115,7 +115,7 @@ spec:
             httpGet: { path: /readyz, port: probes, scheme: HTTPS }
             periodSeconds: 5
             timeoutSeconds: 3
-          # A small application and its node need up to 550 MiB of this.
+          # A small application and its node use up to 550 MiB of this, and need at least 320 MiB.
           resources:
             requests: { cpu: 500m, memory: 768Mi }
             limits: { memory: 1Gi }

@@ -126,6 +126,7 @@ spec:
             httpGet: { path: /readyz, port: http, scheme: HTTPS }
             periodSeconds: 5
             timeoutSeconds: 3
+          # A node needs a limit of at least 320 MiB, and has smaller caches below 768 MiB.
           resources:
             requests: { cpu: 500m, memory: 768Mi }
             limits: { memory: 1Gi }

@@ -7,6 +7,7 @@ import {
   emitWarning,
   processName,
   systemClock,
+  systemMemoryLimit,
   systemRandom,
 } from '../common/system.js';
 import type { NodeApi } from '../proto/methods.js';
@@ -28,6 +29,7 @@ export function localClientOptions(
     backgroundTimers,
     emitWarning,
     processName: processName(),
+    memoryLimitBytes: systemMemoryLimit(),
     random: systemRandom,
     clusterId,
     localNode: id,

@@ -6,13 +6,15 @@ import { createClient } from '../client/client.js';
 import { PortChannel } from '../client/transport/port-channel.js';
 import { remoteService } from '../client/transport/remote-service.js';
 import type { Transport } from '../client/transport/transport.js';
+import { budgetBytes } from '../common/memory-limit.js';
+import { systemMemoryLimit } from '../common/system.js';
 import { LogLogError } from '../proto/errors.js';
 import type { NodeStatus } from '../proto/node-status.js';
 import type { Monitoring } from '../server/node/monitoring.js';
 import type { Embedding } from '../server/node/node.js';
 import { ServerNode } from '../server/node/node.js';
 import type { StartOptions } from '../server/settings/options.js';
-import { resolveOptions } from '../server/settings/options.js';
+import { defaults, resolveOptions } from '../server/settings/options.js';
 import { evictingCommand } from './directory/stopped.js';
 import { factsOf } from './link/link.js';
 import { localClientOptions, transportAs } from './local-client.js';
@@ -48,11 +50,18 @@ export function startNode(
 export function startNode(options: StartOptions, parts?: NodeParts): Promise<StartedNode>;
 export async function startNode(
   options: StartOptions,
-  { machines, beforeMachines, ...embedding }: NodeParts = {},
+  {
+    machines,
+    beforeMachines,
+    memoryLimitBytes = systemMemoryLimit(),
+    ...embedding
+  }: NodeParts = {},
 ): Promise<StartedNode | NodeWithMachines> {
   const others = await transportToOthers(options);
   const { directory, logger } = options;
-  const start = (): Promise<ServerNode> => ServerNode.start(options, others, embedding);
+  const { recentBytesMax = budgetBytes(defaults.recentBytesMax, memoryLimitBytes) } = options;
+  const start = (): Promise<ServerNode> =>
+    ServerNode.start({ ...options, recentBytesMax }, others, { ...embedding, memoryLimitBytes });
   const server = await (embedding.lock === undefined ? evictingCommand(directory, start) : start());
   const { service, failed, monitoring } = server;
   const stop = (): Promise<void> => server.stop();
@@ -64,7 +73,11 @@ export async function startNode(
     failed,
     monitoring,
     client: () =>
-      createClient({ ...localClientOptions(server, service, others), localLogger: logger }),
+      createClient({
+        ...localClientOptions(server, service, others),
+        localLogger: logger,
+        memoryLimitBytes,
+      }),
     status: () => service.status({}, new AbortController().signal),
     stop,
     [Symbol.asyncDispose]: stop,

@@ -187,6 +187,8 @@ export interface NodeResources {
   readonly lacksVolume?: boolean;
   /** The share of the last few seconds in which the node was ready to run but got no CPU, from 0 to 100. Only on Linux. */
   readonly cpuWaitPercent?: number;
+  /** The memory limit of the node's container or service. Absent if it has none. */
+  readonly memoryLimitBytes?: number;
 }
 
 /** The state of the archive. Only the leader sets the optional fields. */

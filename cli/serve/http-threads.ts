@@ -14,11 +14,11 @@ import type { ListenAddress } from '../../common/listen.js';
 import { listen } from '../../common/listen.js';
 import type { Logger } from '../../common/logger.js';
 import { splitAddress } from '../../common/parse/address.js';
-import { systemRandom } from '../../common/system.js';
+import { systemMemoryLimit, systemRandom } from '../../common/system.js';
 import type { NodeFacts } from '../../embed/link/link.js';
 import type { ThreadLimits } from '../../embed/thread/gateway-link.js';
 import { createThreadLimits, gatewayServices } from '../../embed/thread/gateway-link.js';
-import { maxYoungGenerationSizeMb, WorkerThread } from '../../embed/thread/worker-thread.js';
+import { WorkerThread, youngGenerationMibFor } from '../../embed/thread/worker-thread.js';
 import type { Streams } from '../../index.js';
 import { assert, LogLogError, withOutcome } from '../../proto/errors.js';
 import type { CallServer, ToNode } from '../../proto/port.js';
@@ -39,9 +39,6 @@ export interface HttpTask extends HttpSettings {
   /** A shared counter of the requests that the threads have denied. */
   readonly denials: BigUint64Array;
 }
-
-/** The young generation of a thread, which is three semi-spaces, has a fixed size. */
-const semiSpaceMib = maxYoungGenerationSizeMb / 3;
 
 const ticketSecretBytes = 32;
 
@@ -64,6 +61,8 @@ export class HttpThreads {
     const unwrittenRecords = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
     const shared = { usageMemory: createUsageMemory(), denials: this.#denials, unwrittenRecords };
     shareTlsSessions(systemRandom.bytes(ticketSecretBytes));
+    // The young generation of a thread, which is three semi-spaces, has a fixed size.
+    const semiSpaceMib = youngGenerationMibFor(systemMemoryLimit()) / 3;
     // The flag with which garbage.ts stops the growth of the node's young generation applies to all threads.
     setFlagsFromString(`--min-semi-space-size=${semiSpaceMib}`);
     this.#threads = createThreadLimits(count).map(

@@ -1,11 +1,11 @@
 /** Bounds the memory of `loglog serve`, although the flags of v8.ts let its heap grow tenfold between collections. */
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
+import type { Collect } from '../../common/dead-buffers.js';
+import { busyBytesMin, deadBuffersCheck, repeat } from '../../common/dead-buffers.js';
 
 /** An ordinary load stays below it. */
 const buffersBytesMax = 160 * 2 ** 20;
-/** The growth of buffers that triggers a minor collection. */
-const newBuffersBytesMax = 32 * 2 ** 20;
 /** If more buffers are in use, V8 may keep an eighth as much garbage. */
 const garbageShareMax = 0.125;
 /** After a burst of connections, a heap that may grow tenfold would keep hundreds of megabytes of garbage. */
@@ -22,22 +22,21 @@ const callsHeapBytesMax = 256 * 2 ** 20;
 const crowdedBytesMin = 416 * 2 ** 20;
 /** The default of Node.js 20 and 22. Later releases allow four times as much, and only a startup option lowers that. */
 const youngBytesMax = 32 * 2 ** 20;
-/** A node is busy if its heap changes by this much between two checks, so many times in a row. */
-const busy = { bytesMin: 32 * 2 ** 10, checksMin: 20 };
+/** A load is sustained if the thread is busy in so many checks in a row. */
+const busyChecksMin = 20;
 /** Compaction is quick with so little in use. */
 const compactedBytesMax = 48 * 2 ** 20;
 /** An ordinary load also fills and empties the heap, and must not pay for a compaction each time. */
 const compactionIntervalMs = 10_000;
-const intervalMs = 25;
-const idleIntervalMs = 200;
-const quietChecksMax = 8;
 
-type Collect = (options?: object) => void;
-
-export function limitGarbage(): void {
+export function limitGarbage(memoryLimitBytes?: number): void {
   setFlagsFromString('--expose-gc');
   const collect = runInNewContext('gc') as Collect;
-  const checks = [garbageCheck(collect), newBuffersCheck(collect), freePagesCheck(collect)];
+  const checks = [
+    garbageCheck(collect),
+    deadBuffersCheck(collect, memoryLimitBytes),
+    freePagesCheck(collect),
+  ];
   const options = [...process.execArgv, process.env.NODE_OPTIONS ?? ''];
   if (!options.some((option) => /semi.space/.test(option))) checks.push(youngGenerationCheck());
   repeat(() => checks.forEach((check) => check()));
@@ -50,24 +49,6 @@ export function limitGarbage(): void {
 export function limitThreadGarbage(threads: number): void {
   const collect = runInNewContext('gc') as Collect;
   repeat(garbageCheck(collect, 0.5 / threads, 0.5));
-}
-
-/**
- * An idle thread checks less often. It cannot wait for V8's next collection instead: large buffers cause none until so many
- * have accumulated that the first check needs a major one.
- */
-function repeat(check: () => void): void {
-  let usedBytes = 0;
-  let quietChecks = 0;
-  const step = (): void => {
-    check();
-    const { used_heap_size: heapBytes, external_memory: bufferBytes } = getHeapStatistics();
-    quietChecks =
-      Math.abs(heapBytes + bufferBytes - usedBytes) < busy.bytesMin ? quietChecks + 1 : 0;
-    usedBytes = heapBytes + bufferBytes;
-    setTimeout(step, quietChecks < quietChecksMax ? intervalMs : idleIntervalMs).unref();
-  };
-  setTimeout(step, intervalMs).unref();
 }
 
 /**
@@ -129,21 +110,6 @@ function garbageCheck(collect: Collect, buffersShare = 1, heapShare = 1): () => 
   };
 }
 
-/**
- * Large entries allocate many short-lived buffers but few objects, so V8 rarely collects the young generation. Without this
- * check, those buffers would reach `buffersBytesMax`, whose major collection pauses the node about ten times as long.
- */
-function newBuffersCheck(collect: Collect): () => void {
-  let leastBytes = Infinity;
-  return () => {
-    const { external_memory: bytes } = getHeapStatistics();
-    leastBytes = Math.min(leastBytes, bytes);
-    if (bytes - leastBytes < newBuffersBytesMax) return;
-    collect({ type: 'minor' });
-    leastBytes = bytes;
-  };
-}
-
 /** V8 keeps the pages that a burst of calls has left empty, and only a compacting collection returns them. */
 function freePagesCheck(collect: Collect): () => void {
   let peakBytes = 0;
@@ -171,8 +137,8 @@ function youngGenerationCheck(): () => void {
   return () => {
     const before = heapBytes;
     heapBytes = getHeapStatistics().used_heap_size;
-    busyChecks = Math.abs(heapBytes - before) < busy.bytesMin ? 0 : busyChecks + 1;
-    const mayGrow = busyChecks >= busy.checksMin && youngBytes() < youngBytesMax;
+    busyChecks = Math.abs(heapBytes - before) < busyBytesMin ? 0 : busyChecks + 1;
+    const mayGrow = busyChecks >= busyChecksMin && youngBytes() < youngBytesMax;
     if (grows !== mayGrow) setFlagsFromString(youngGrowthFlag(mayGrow));
     grows = mayGrow;
   };

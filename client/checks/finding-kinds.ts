@@ -64,6 +64,7 @@ export const findingKinds = {
 
   archiveBehind: notice('Archive is behind', archive),
   lowDiskSpace: notice('Low disk space', diskFull),
+  lowMemoryLimit: notice('Memory limit is too low', 'troubleshooting.md#low-memory-limit'),
   noVolume: notice('Data is not on a volume', 'troubleshooting.md#missing-volume'),
   lowSpareSpace: notice('Low spare disk space', spareSpace),
   keyLimitNear: notice('Key limit is near', keyLimit),

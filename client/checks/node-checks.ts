@@ -1,6 +1,6 @@
 /** The findings about single nodes. Thresholds match deploy/alerts.yml. */
 import type { ClusterStatus } from '../calls.js';
-import { formatElapsed, formatSize } from '../../common/wording.js';
+import { formatElapsed, formatSize, memoryShortageOf } from '../../common/wording.js';
 import type { Condition } from '../../proto/node-state.js';
 import { nodeState } from '../../proto/node-state.js';
 import type { Finding } from './finding-kinds.js';
@@ -66,6 +66,8 @@ export function nodeFindings(node: ClusterStatus['nodes'][number], nowMs: number
       'lowDiskSpace',
       `${id} has ${formatSize(diskFreeBytes)} of free disk space; delete data or add disk space`,
     );
+  const shortage = memoryShortageOf(id, resources?.memoryLimitBytes);
+  if (shortage !== undefined) add('lowMemoryLimit', shortage);
   if (resources?.lacksVolume === true)
     add(
       'noVolume',

@@ -36,6 +36,8 @@ export interface Environment {
   readonly emitWarning?: (message: string) => void;
   /** Describes this process to an operator, as the holder of a cursor. */
   readonly processName?: string;
+  /** The memory limit of this process, which sizes the caches of the machines on this client. */
+  readonly memoryLimitBytes?: number | undefined;
   /** The id of the node that runs in this process. */
   readonly localNode?: string;
   /** That node's logger, for the machines that are opened on this client. */

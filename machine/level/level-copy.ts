@@ -10,7 +10,8 @@ import { join } from 'node:path';
 import type { StoredValue } from '../store/state-disk.js';
 import type { Operation } from './level-batch.js';
 import { batchOptions } from './level-batch.js';
-import type { Database } from './level-database.js';
+import type { Database, DatabaseOptions } from './level-database.js';
+import type { SliceReader } from './level-slices.js';
 import { openRepaired } from './shadowed-records.js';
 import { StoreDirectory } from './store-directory.js';
 import { syncDirectory } from './store-files.js';
@@ -39,11 +40,14 @@ export class LevelCopy {
   #after = '';
   #failure: { readonly error: unknown } | undefined;
 
-  static async begin(store: StoreDirectory): Promise<LevelCopy> {
+  static async begin(
+    store: StoreDirectory,
+    { memoryLimitBytes }: DatabaseOptions,
+  ): Promise<LevelCopy> {
     await removeCopy(store.location);
     const directory = await StoreDirectory.open(copyIn(store.name));
     try {
-      return new LevelCopy(directory, await openRepaired(directory));
+      return new LevelCopy(directory, await openRepaired(directory, { memoryLimitBytes }));
     } catch (error) {
       await directory.close();
       throw error;
@@ -56,15 +60,14 @@ export class LevelCopy {
   }
 
   /** Copies a slice, and returns whether more may follow. Nothing may be written to `source` meanwhile. */
-  async advance(source: Database): Promise<boolean> {
+  async advance(source: Database, slices: SliceReader): Promise<boolean> {
     this.check();
-    const iterator = source.iterator({ gt: this.#after, highWaterMarkBytes: sliceBytesMax });
-    let slice: [string, Buffer][];
-    try {
-      slice = await iterator.nextv(sliceEntriesMax);
-    } finally {
-      await iterator.close();
-    }
+    const slice = await slices.read(source, {
+      after: this.#after,
+      valueEncoding: 'buffer',
+      entriesMax: sliceEntriesMax,
+      bytesMax: sliceBytesMax,
+    });
     const puts = slice.map(([key, value]): Operation => ({ type: 'put', key, value }));
     await this.#database.batch<string, StoredValue>(puts, unsynced);
     this.#after = slice.at(-1)?.[0] ?? this.#after;

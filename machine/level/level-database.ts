@@ -3,6 +3,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { ClassicLevel } from 'classic-level';
 import { assignOwner } from '../../common/file-owner.js';
+import { budgetBytes } from '../../common/memory-limit.js';
 import { permissionAdvice } from '../../common/permission-advice.js';
 import { LogLogError } from '../../proto/errors.js';
 import { isDenied, StoreDamaged } from '../failures.js';
@@ -19,10 +20,20 @@ const openTablesMin = 64;
 /** LevelDB sets these aside for files that are not tables. */
 const otherFiles = 10;
 
+/** LevelDB's defaults. It holds two write buffers while it turns one into a table. */
+const blockCacheBytes = 8 * 2 ** 20;
+const writeBufferBytes = 4 * 2 ** 20;
+
+export interface DatabaseOptions {
+  /** A read from a table that is not open takes several times as long. */
+  readonly openTablesMax?: number | undefined;
+  readonly memoryLimitBytes?: number | undefined;
+}
+
 /** Throws StoreDamaged, DIRECTORY_IN_USE, DISK_FAILED and CONFIG_INVALID. */
 export async function openDatabase(
   directory: StoreDirectory,
-  openTablesMax: number = openTablesMin,
+  { openTablesMax = openTablesMin, memoryLimitBytes }: DatabaseOptions = {},
 ): Promise<Database> {
   const { name, location } = directory;
   const Level = await loadLevel();
@@ -32,6 +43,11 @@ export async function openDatabase(
     valueEncoding: 'buffer',
     maxOpenFiles: openTablesMax + otherFiles,
     maxFileSize: tableBytes,
+    cacheSize: budgetBytes(blockCacheBytes, memoryLimitBytes),
+    writeBufferSize: Math.max(
+      writeBufferBytes / 2,
+      budgetBytes(writeBufferBytes, memoryLimitBytes),
+    ),
   });
   try {
     await database.open();

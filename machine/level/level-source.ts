@@ -1,7 +1,7 @@
 /** The content of a store: through LevelDB or, while that is closed, directly from its files. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { isDiskFull, StoreDamaged, StoreFailure } from '../failures.js';
-import type { Database } from './level-database.js';
+import type { Database, DatabaseOptions } from './level-database.js';
 import { LevelReader } from './level-reader.js';
 import { markerPrefix } from './level-records.js';
 import { openRepaired } from './shadowed-records.js';
@@ -31,10 +31,10 @@ export interface Source {
 /** Throws as `openDatabase` does. */
 export async function openSource(
   directory: StoreDirectory,
-  openTablesMax?: number,
+  options?: DatabaseOptions,
 ): Promise<Source> {
   try {
-    return await databaseSource(await openRepaired(directory, openTablesMax));
+    return await databaseSource(await openRepaired(directory, options));
   } catch (error) {
     if (!isDiskFull(error)) throw error;
     const shortage = new StoreFailure((error as Error).cause ?? error, true);

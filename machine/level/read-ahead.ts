@@ -3,7 +3,7 @@
  * asynchronous and the reads are not, so it runs ahead of them. A key that it has not delivered needs a point read.
  */
 import type { StoredValue } from '../store/state-disk.js';
-import type { Database } from './level-database.js';
+import type { Slice, SliceRequest } from './level-slices.js';
 
 /** More would not be read before V8 moves them to the old generation. */
 const sliceEntriesMax = 512;
@@ -11,13 +11,11 @@ const sliceBytesMax = 2 ** 19;
 
 const slicesMax = 3;
 
-type Slice = readonly (readonly [key: string, record: StoredValue])[];
-
-/** Runs the work while nothing is written, because each iterator holds a snapshot of LevelDB (shadowed-records.ts). */
-type BetweenWrites = (work: (database: Database) => Promise<Slice>) => Promise<Slice>;
+/** Reads a slice while nothing is written. It calls `request` when its turn has come. */
+type ReadSlice = (request: () => SliceRequest) => Promise<Slice>;
 
 export class ReadAhead {
-  readonly #betweenWrites: BetweenWrites;
+  readonly #readSlice: ReadSlice;
   readonly #slices: Slice[] = [];
   /** The position in the first slice. */
   #at = 0;
@@ -28,8 +26,8 @@ export class ReadAhead {
   /** idle → fetching → idle; either → ended, at the end of the database, after a failure, or on `close`. */
   #state: 'idle' | 'fetching' | 'ended' = 'idle';
 
-  constructor(betweenWrites: BetweenWrites) {
-    this.#betweenWrites = betweenWrites;
+  constructor(readSlice: ReadSlice) {
+    this.#readSlice = readSlice;
   }
 
   /** Drops the entries before the key. */
@@ -62,10 +60,10 @@ export class ReadAhead {
     while (this.#slices.length < slicesMax) {
       let after = '';
       // A point read reports the failure.
-      const slice = await this.#betweenWrites((database) => {
+      const slice = await this.#readSlice(() => {
         // Point reads may have advanced during the wait.
         after = this.#after;
-        return sliceAfter(database, after, valueEncoding);
+        return { after, valueEncoding, entriesMax: sliceEntriesMax, bytesMax: sliceBytesMax };
       }).catch(() => []);
       const last = slice.at(-1)?.[0];
       if (last === undefined || this.#state !== 'fetching') return void (this.#state = 'ended');
@@ -73,18 +71,5 @@ export class ReadAhead {
       if (this.#after === after || last > this.#after) this.#after = last;
     }
     this.#state = 'idle';
-  }
-}
-
-async function sliceAfter(database: Database, gt: string, valueEncoding: string): Promise<Slice> {
-  const iterator = database.iterator<string, StoredValue>({
-    gt,
-    valueEncoding,
-    highWaterMarkBytes: sliceBytesMax,
-  });
-  try {
-    return await iterator.nextv(sliceEntriesMax);
-  } finally {
-    await iterator.close();
   }
 }

@@ -15,7 +15,7 @@ import { LogLogError } from '../../proto/errors.js';
 import { StoreDamaged, StoreFailure } from '../failures.js';
 import type { Operation } from './level-batch.js';
 import { batchOptions, operation } from './level-batch.js';
-import type { Database } from './level-database.js';
+import type { Database, DatabaseOptions } from './level-database.js';
 import { openDatabase } from './level-database.js';
 import { LevelReader } from './level-reader.js';
 import { markerPrefix } from './level-records.js';
@@ -33,11 +33,11 @@ interface Repair {
 /** Opens a database in which point reads return the newest entry. Throws as `openDatabase` does. */
 export async function openRepaired(
   directory: StoreDirectory,
-  openTablesMax?: number,
+  options?: DatabaseOptions,
 ): Promise<Database> {
   // The search comes first, because LevelDB starts to compact when it opens.
   const [search] = await Promise.allSettled([findRepair(directory.location)]);
-  const database = await openDatabase(directory, openTablesMax);
+  const database = await openDatabase(directory, options);
   try {
     // LevelDB's own error takes precedence: another process may have been changing the files.
     if (search.status === 'rejected') throw searchFailure(search.reason, directory);

@@ -1,4 +1,5 @@
 /** Tracks the changes that a key-value store has not written yet, and decides when they make a batch. */
+import { budgetBytes } from '../../common/memory-limit.js';
 import type { CachedValue } from './decoded-values.js';
 import type { Change } from './state-disk.js';
 import type { ValueCache } from './value-cache.js';
@@ -28,6 +29,8 @@ export class WriteBuffer {
   readonly #values: ValueCache<CachedValue>;
   /** The usual size of a batch. */
   readonly #batchBytes: number;
+  /** Independent of the memory limit, because it decides whether a command is applied. */
+  readonly #exhaustedBytes: number;
   /** Keys changed since the last write began. */
   #dirty = new Set<string>();
   /** Dirty keys that are not on disk. Deleting one of them needs no write. */
@@ -39,9 +42,10 @@ export class WriteBuffer {
   #inFlight: ReadonlySet<string> = new Set();
   #inFlightBytes = 0;
 
-  constructor(values: ValueCache<CachedValue>, batchBytes: number) {
+  constructor(values: ValueCache<CachedValue>, batchBytes: number, memoryLimitBytes?: number) {
     this.#values = values;
-    this.#batchBytes = batchBytes;
+    this.#batchBytes = budgetBytes(batchBytes, memoryLimitBytes);
+    this.#exhaustedBytes = 4 * batchBytes + shortageBytesMax;
   }
 
   /** How many batches the dirty keys fill, as a fraction. */
@@ -61,7 +65,7 @@ export class WriteBuffer {
 
   /** Whether the changes that wait for a full disk have reached their memory limit. */
   get isExhausted(): boolean {
-    return this.#dirtyBytes >= 4 * this.#batchBytes + shortageBytesMax;
+    return this.#dirtyBytes >= this.#exhaustedBytes;
   }
 
   isUnwritten(key: string): boolean {

@@ -1,6 +1,7 @@
 /** What a node reports about itself: metrics, probes and the process part of its status. */
 import { systemClock } from '../../common/system.js';
 import { Volume } from '../../common/volume.js';
+import { memoryShortageOf } from '../../common/wording.js';
 import { packageVersion } from '../../proto/generated.js';
 import type { Access } from '../access/access.js';
 import type { ProcessStatus } from '../replica/node-service.js';
@@ -25,7 +26,7 @@ export async function startMonitoring(
   settings: NodeSettings,
   { access, certificates }: Security,
 ): Promise<Monitoring> {
-  const { id, directory, volumeBytes, logger } = settings;
+  const { id, directory, volumeBytes, memoryLimitBytes, logger } = settings;
   const observer = await startObserver(settings, {
     nodeId: id,
     certificates,
@@ -46,6 +47,8 @@ export async function startMonitoring(
       { directory },
       'the data directory is not on a volume, and is lost when its container is replaced; mount a volume there',
     );
+  const shortage = memoryShortageOf(id, memoryLimitBytes);
+  if (shortage !== undefined) logger.warn({ reason: shortage }, 'the memory limit is too low');
   return {
     observer,
     resources,
@@ -58,7 +61,11 @@ export async function startMonitoring(
         residentBytes: process.memoryUsage.rss(),
         cpuMicros: user + system,
         peerBytesSent,
-        resources: { ...resources.current, ...(isEphemeral && { lacksVolume: true }) },
+        resources: {
+          ...resources.current,
+          ...(isEphemeral && { lacksVolume: true }),
+          ...(memoryLimitBytes !== undefined && { memoryLimitBytes }),
+        },
       };
     },
     close() {

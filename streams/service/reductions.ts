@@ -2,6 +2,7 @@
  * Runs reducers on demand, in the gateway that is asked. Before a trim, the state at the trim position is saved as a
  * checkpoint, so a stream's state is always its checkpoint plus its remaining messages.
  */
+import { budgetBytes } from '../../common/memory-limit.js';
 import type { Clock } from '../../common/clock.js';
 import { canonicalName } from '../../common/stream-names.js';
 import { DecodedJson } from '../../machine/store/decoded-values.js';
@@ -49,9 +50,15 @@ export class Reductions {
   /** The definitions whose prefixes are recorded in the log. */
   #bound: string | undefined;
   /** The last state of each stream. */
-  readonly #cache = new ValueCache<DecodedJson<Progress>>(cacheBytesMax, () => false);
+  readonly #cache: ValueCache<DecodedJson<Progress>>;
 
-  constructor(perform: Perform, clock: Clock, reducers: ReadonlyMap<string, Reducer | null>) {
+  constructor(
+    perform: Perform,
+    clock: Clock,
+    reducers: ReadonlyMap<string, Reducer | null>,
+    memoryLimitBytes?: number,
+  ) {
+    this.#cache = new ValueCache(budgetBytes(cacheBytesMax, memoryLimitBytes), () => false);
     this.#perform = perform;
     this.#clock = clock;
     this.#reducers = reducers;

@@ -121,7 +121,8 @@ export class StreamService {
     this.followers = new Followers(this.router.perform, this.clock, readers);
     this.ownFollowers = new Followers(this.router.perform, this.clock, readers);
     this.lastingReads = new Followers(this.router.perform, this.clock);
-    this.reductions = new Reductions(this.router.perform, this.clock, reducers);
+    const { memoryLimitBytes } = host.client.environment;
+    this.reductions = new Reductions(this.router.perform, this.clock, reducers, memoryLimitBytes);
   }
 
   /** The gateway of the reserved log, if this thread has one and it is open. */

@@ -1,5 +1,6 @@
 /** Reads packed stream data back from the log. */
 import { crc32 } from 'node:zlib';
+import { budgetBytes } from '../../common/memory-limit.js';
 import type { Client } from '../../client/client.js';
 import { verifyPage } from '../../client/read/pages.js';
 import { Semaphore } from '../../common/semaphore.js';
@@ -47,7 +48,8 @@ export class ColdReads {
   readonly #limit = new Semaphore(loadingMax, waitingMax, overloaded);
 
   constructor(machine: Machine<Applied>, client: Client, cacheBytes = cacheBytesMax) {
-    this.#cache = new ValueCache(cacheBytes, () => false);
+    const { memoryLimitBytes } = client.environment;
+    this.#cache = new ValueCache(budgetBytes(cacheBytes, memoryLimitBytes), () => false);
     this.#machine = machine;
     this.#client = client;
     this.#codec = new CommandCodec(machine.name);

@@ -21,6 +21,14 @@ t.test('flags follow the version of V8', async (t) => {
   t.match(ofVersion('13.6.233.17-node.53'), /external-memory.* --invocation-count/, 'Node.js 24');
 });
 
+t.test('the heap may grow tenfold unless the container is small', async (t) => {
+  const growth = (mib?: number) => v8Flags(process.versions.v8, mib && mib * 2 ** 20)[0];
+  t.same(
+    [320, 512, 768, undefined].map(growth),
+    [40, 109, 1000, 1000].map((percent) => `--heap-growing-percent=${percent}`),
+  );
+});
+
 t.test('the young generation of a node stays at 32 MiB unless its size is given', async (t) => {
   const module = new URL('../../cli/shared/garbage.js', import.meta.url).href;
   const program = `

@@ -138,6 +138,7 @@ t.test('each threshold has its finding', async (t) => {
     lowDiskSpace: onNode({ resources: { diskFreeBytes: 9, diskTotalBytes: 100 } }),
     certificateExpired: onNode({ resources: { certificateExpiryMs: 999 } }),
     certificateExpiring: onNode({ resources: { certificateExpiryMs: 86_400_000 } }),
+    lowMemoryLimit: onNode({ resources: { memoryLimitBytes: 128 * 2 ** 20 } }),
     noVolume: onNode({ resources: { lacksVolume: true } }),
     notAdmitted: onNode({ admitted: false }),
     rejoining: onNode({ joiningReplicas: 1 }),
