@@ -26,7 +26,12 @@ simulated('updates of a large value take several rounds, in their order', async 
   const padding = 'x'.repeat(roundLengthMax / 8);
   await process.keys.set('cart', [padding]);
   const items = Array.from({ length: 20 }, (_, index) => index);
-  const results = await Promise.all(items.map((item) => process.keys.update('cart', push(item))));
+  const reads = t.capture(process.jobs, 'read', process.jobs.read.bind(process.jobs));
+  const results = await Promise.all(
+    items.map((item) => process.keys.update('cart', push(item), { ttlMs: 60_000 * (1 + item) })),
+  );
+  t.equal(reads().length, 1, 'a round continues with the value that the last has written');
+  t.equal(Math.ceil(((await process.keys.get('cart'))?.ttlMs ?? 0) / 60_000), 1);
   t.same(
     results.map((list) => list.slice(1)),
     items.map((item) => items.slice(0, item + 1)),
