@@ -59,9 +59,15 @@ export async function startNode(
 ): Promise<StartedNode | NodeWithMachines> {
   const others = await transportToOthers(options);
   const { directory, logger } = options;
-  const { recentBytesMax = budgetBytes(defaults.recentBytesMax, memoryLimitBytes) } = options;
+  const {
+    recentBytesMax = budgetBytes(defaults.recentBytesMax, memoryLimitBytes),
+    peerInflightBytesMax = budgetBytes(defaults.peerInflightBytesMax, memoryLimitBytes),
+  } = options;
   const start = (): Promise<ServerNode> =>
-    ServerNode.start({ ...options, recentBytesMax }, others, { ...embedding, memoryLimitBytes });
+    ServerNode.start({ ...options, recentBytesMax, peerInflightBytesMax }, others, {
+      ...embedding,
+      memoryLimitBytes,
+    });
   const server = await (embedding.lock === undefined ? evictingCommand(directory, start) : start());
   const { service, failed, monitoring } = server;
   const stop = (): Promise<void> => server.stop();
