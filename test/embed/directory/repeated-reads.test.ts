@@ -115,6 +115,8 @@ test('a blocked owner that has yielded does not answer itself', async (t, world)
   const owner = await world.open();
   await owner.jobs.keys.set('a', 1);
   t.ok(await becomesCached(owner.jobs.keys));
+  // In a turn that has lasted too long, no read is cached.
+  await world.cluster.sleep(1);
   owner.process.clock.pause(20_000);
   await (await world.open({}, '1.1.0')).jobs.keys.set('a', 2);
   t.ok(owner.process.attachment.isOwner, 'it has not heard of the handover');
@@ -125,6 +127,8 @@ test('a blocked owner whose thread has died does not answer itself', async (t, w
   const [owner, other] = [await world.open(), await world.open()];
   await owner.jobs.keys.set('a', 1);
   t.ok(await becomesCached(owner.jobs.keys));
+  // In a turn that has lasted too long, no read is cached.
+  await world.cluster.sleep(1);
   owner.process.clock.pause(20_000);
   owner.process.killWorker();
   await other.jobs.keys.set('a', 2);
