@@ -59,14 +59,26 @@ oldest_node_files=(
   test/project/client-entry.test.ts
 )
 
-# The gate skips no file, and simulations never run beside real processes.
+# The gate skips no file, and simulations never run beside real processes. Those wait much of the time, and lint, at the
+# lowest priority, uses the CPU time that they leave.
 run_gate() {
-  local files
+  local files lint
   mapfile -t files < <(grep '^test/' .ci/gate.txt)
-  step npm run --silent lint
+  nice -n 19 npm run --silent lint >"$work/lint" 2>&1 &
+  lint=$!
+  suite npm run test:slow -- --quick --retry="$retried" "${files[@]}"
+  step finish_lint "$lint"
   suite npm test
   suite npm run test:slow -- --quick test/simulation
-  suite npm run test:slow -- --quick --retry="$retried" "${files[@]}"
+}
+
+# Waits for the process of `npm run lint`, and prints its output: finish_lint PID
+finish_lint() {
+  local status
+  wait "$1"
+  status=$?
+  cat "$work/lint"
+  return "$status"
 }
 
 # run_part NAME
