@@ -7,6 +7,7 @@
 import { types } from 'node:util';
 import type { CallOptions } from '../../common/call-scope.js';
 import { Backoff, Scope, sleep, untilAborted } from '../../common/call-scope.js';
+import { inCallerContext } from '../../common/caller-context.js';
 import { keepingAlive } from '../../common/keep-alive.js';
 import { checkOptions, optionTypes, shown } from '../../common/option-types.js';
 import { contentionMsMax, contentionPauseMsMax } from '../../host/contention.js';
@@ -68,7 +69,8 @@ export async function update<Message>(
   const updated = keepingAlive(
     new Promise<History>((resolve, reject) => {
       const state = { isAppending: false, isAlone: false, lostAtMs: undefined };
-      waiting = { decide: decide as Decide<unknown>, scope, entered, resolve, reject, ...state };
+      const own = inCallerContext(decide as Decide<unknown>);
+      waiting = { decide: own, scope, entered, resolve, reject, ...state };
       queue.add(waiting);
     }),
   );

@@ -1,4 +1,5 @@
 /** `keys.update`, and the signals of `keys`, on a simulated cluster. */
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { contentionMsMax } from '../../host/contention.js';
 import { roundLengthMax } from '../../records/keys/key-updates.js';
 import { simulated } from './simulated.js';
@@ -19,6 +20,16 @@ simulated('concurrent updates of one process share a write, in their order', asy
   t.equal(process.jobs.keyUpdates.batches, 1);
   await process.keys.update('cart', (cart) => cart ?? []);
   t.equal(process.jobs.keyUpdates.batches, 1, 'an unchanged value is not written');
+});
+
+simulated('the function of each update has the context of its own caller', async (t, jobs) => {
+  const { keys } = jobs.outside();
+  const user = new AsyncLocalStorage<string>();
+  const users = ['ann', 'bob', 'cy'];
+  const sign = () => keys.update<unknown[]>('k', (list) => push(user.getStore())(list));
+  await Promise.all(users.map((name) => user.run(name, sign)));
+  user.disable();
+  t.same((await keys.get('k'))?.value, users);
 });
 
 simulated('updates of a large value take several rounds, in their order', async (t, jobs) => {

@@ -1,4 +1,5 @@
 /** `streams.load` and `streams.update`. */
+import { AsyncLocalStorage } from 'node:async_hooks';
 import t from 'tap';
 import { internal } from '../../client/internal.js';
 import { contentionMsMax } from '../../host/contention.js';
@@ -67,6 +68,19 @@ t.test(
     await t.rejects(streams.load('text'), { code: 'STREAM_CONFLICT', message: /text\/plain/ });
     t.equal(await codeOf(streams.update('text', count)), 'STREAM_CONFLICT');
     t.equal(await codeOf(streams.update('__ds/a', count)), 'INVALID_ARGUMENT');
+  }),
+);
+
+t.test(
+  'the function of each update has the context of its own caller',
+  simulated(async (t, { open }) => {
+    const streams = await open();
+    const user = new AsyncLocalStorage<string>();
+    const users = ['ann', 'bob', 'cy'];
+    const sign = () => streams.update('a', () => [user.getStore()]);
+    await Promise.all(users.map((name) => user.run(name, sign)));
+    user.disable();
+    t.strictSame((await streams.load('a')).messages, users);
   }),
 );
 
