@@ -158,8 +158,14 @@ export async function runProcesses(processes, options) {
   try {
     const entries = processes.map((each, index) => writeEntry(directory, index, each));
     const failures = `${directory}/failures`;
-    const env = { ...options.env, NODE_OPTIONS: `--import=${plainTests}` };
-    const args = [`--save=${failures}`, ...options.args, ...entries];
+    // Tap starts each file when its `stat` has completed, which only one pool thread does in order. The tests have the usual pool.
+    const env = { ...options.env, NODE_OPTIONS: `--import=${plainTests}`, UV_THREADPOOL_SIZE: '1' };
+    const args = [
+      `--save=${failures}`,
+      '--test-env=UV_THREADPOOL_SIZE',
+      ...options.args,
+      ...entries,
+    ];
     const errorFile = `${directory}/errors`;
     const passed = printsDirectly(options.args)
       ? await runTap(args, env)
