@@ -103,7 +103,7 @@ export const shortcutMutations: readonly Mutation[] = [
     hops,
     'command-awaits-acknowledgement',
     'holds a command until the last one is acknowledged',
-    ['this.#isExpedited = true', 'this.#isExpedited = false', 'expedite'],
+    ['if (urgency !== undefined) this.#isExpedited = true;', '', 'submit'],
   ),
   breaks(hops, 'read-awaits-disks', 'holds reads until a follower has synced the offer', [
     'durableOffset !== undefined &&',
