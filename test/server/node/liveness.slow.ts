@@ -139,7 +139,8 @@ t.test('of two sessions of one producer the later fences the earlier off', async
   const firstEpoch = await first.opened();
   t.equal(first.welcome?.last, undefined, 'it has written nothing yet');
   first.send(dataBatch(1, 'mine'));
-  const mine = await first.acknowledged(1);
+  // A welcome has no proof.
+  const { proof: _, ...mine } = await first.acknowledged(1);
   const second = connection.writer({ producer, session: 6 });
   t.ok((await second.opened()) > firstEpoch);
   t.same(second.welcome?.last, mine, 'the next one learns how far the first has come');
