@@ -98,7 +98,7 @@ async function measure(saved: Saved, flags: Flags, signal: AbortSignal): Promise
 async function publish({ conditions, tables }: Saved): Promise<void> {
   const isComplete = (name: TableName): boolean => (tables[name]?.length ?? 0) >= publishedRunsMin;
   for (const name of tableNames.filter(isComplete)) {
-    const lines = tableOf(name, tables[name] ?? []);
+    const lines = [...tableOf(name, tables[name] ?? []), '', conditions];
     await writeReport(`${script} --only ${name}`, `${lines.join('\n')}\n`, page);
   }
   if (headlineTables.every(isComplete)) {
