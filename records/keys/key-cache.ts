@@ -3,7 +3,7 @@
  * (docs/internals/architecture.md#repeated-reads-of-keys).
  *
  * An entry has the stamp that its key had before the read was sent (service/key-stamps.ts), and is current while the key still has
- * that stamp. A key is cached at its second read, so that keys which are read once cost no memory and displace no others.
+ * that stamp. A key is cached at its second read with one stamp, so that values which are read once cost no memory and displace no others.
  */
 import type { Clock } from '../../common/clock.js';
 import type { LocalRelay } from '../../proto/local-relay.js';
@@ -15,9 +15,10 @@ export const cachedBytesMax = 8 * 2 ** 20;
 export const cachedLengthMax = 16 * 2 ** 10;
 const entryOverheadBytes = 250;
 
-/** The filter of keys that have been read has one bit for each hash, and is cleared when a sixteenth of them are set. */
+/** The filter of keys that have been read has one bit for each hash and stamp, and is cleared when a sixteenth of them are set. */
 const filterBits = 2 ** 19;
 const filteredKeysMax = filterBits / 16;
+const stampSpread = 0x9e37_79b1;
 
 /** Close to the end of a key, only the node can decide. */
 const ttlMsMin = 2 * timeGainMsMax;
@@ -53,6 +54,8 @@ export class KeyCache {
   #turnStartMs = 0;
   #filter: Uint8Array | undefined;
   #filteredKeys = 0;
+  /** Only for the filter, because they may be outdated. Asking for the current ones checks the node's thread, which is slow. */
+  #lastCounters: Int32Array | undefined;
 
   constructor(clock: Clock, local: Pick<LocalRelay, 'keyStamps'>) {
     this.#clock = clock;
@@ -77,8 +80,9 @@ export class KeyCache {
   /** Must precede the read. Returns undefined if its result is not to be cached. */
   beginRead(key: string): ReadStart | undefined {
     const hash = hashOfKey(key);
-    if (!this.#noteRead(hash)) return undefined;
-    const counters = this.#local.keyStamps;
+    const lastStamp = this.#lastCounters === undefined ? 0 : stampOf(this.#lastCounters, hash);
+    if (!this.#noteRead(hash + Math.imul(lastStamp, stampSpread))) return undefined;
+    const counters = (this.#lastCounters = this.#local.keyStamps);
     if (counters === undefined) {
       this.#clear();
       return undefined;

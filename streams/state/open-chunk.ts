@@ -71,11 +71,12 @@ export class OpenChunk implements DecodedValue {
 
   /** The result is a view, which the caller must not modify. */
   at(start: number): Chunk {
+    const ends = this.#ends.slice(0, this.count);
     return {
       start,
       end: start + this.streamBytes,
       bytes: this.#buffer.subarray(this.#bytesAt, this.#bytesAt + this.streamBytes),
-      ends: this.#ends.slice(0, this.count).map((end) => start + end),
+      ends: start === 0 ? ends : ends.map((end) => start + end),
       stamps: this.#buffer.subarray(0, this.#stampsLength),
     };
   }

@@ -107,7 +107,7 @@ export const keyMutations: readonly Mutation[] = [
   ]),
   breaks(cached, 'cache-stamps-late', 'takes the stamp after the read', [
     'this.#cache?.add(key, start, found)',
-    'this.#cache?.add(key, this.#cache.beginRead(key), found)',
+    'this.#cache?.add(key, this.#cache.beginRead(key) ?? this.#cache.beginRead(key) ?? start, found)',
     'Keys',
   ]),
   breaks(cached, 'cache-out-of-turn', 'passes a write that was not awaited', [

@@ -51,6 +51,16 @@ test('only the owner answers itself, from the third read on', async (t, world) =
   t.ok(await isCached(keys), 'a write of another key changes nothing');
 });
 
+test('a value that is read once is not cached, however often its key is written', async (t, world) => {
+  const { keys } = (await world.open()).jobs;
+  t.ok(await becomesCached(keys));
+  for (const value of [1, 2, 3]) {
+    await keys.set('a', value);
+    t.equal(await valueOf(keys), value);
+  }
+  t.strictSame([await isCached(keys), await isCached(keys)], [false, true]);
+});
+
 test(
   'a member of a cluster asks its node',
   async (t, world) => void t.notOk(await becomesCached((await world.open()).jobs.keys)),
