@@ -48,13 +48,26 @@ export class WriteBuffer {
     this.#exhaustedBytes = 4 * batchBytes + shortageBytesMax;
   }
 
-  /** How many batches the dirty keys fill, as a fraction. */
-  get batches(): number {
+  /**
+   * Whether a write should begin. Changes that mostly replace stored bytes get the size of two batches: otherwise, values that
+   * grow in small steps and together exceed one batch would all be written again after each step.
+   */
+  get isDue(): boolean {
+    const addedBytes = this.unwrittenBytes - this.#inFlightBytes;
+    return this.#fills(1, 2 * addedBytes < this.#dirtyBytes ? 2 : 1);
+  }
+
+  /** Whether the machine must wait for the write in progress. */
+  get isOverdue(): boolean {
+    return this.#fills(2, 2);
+  }
+
+  #fills(batchesByCount: number, batchesBySize: number): boolean {
     const batchBytes = this.growthBytes >= bulkBytesMin ? this.#batchBytes / 4 : this.#batchBytes;
-    return Math.max(
-      this.#dirtyBytes / batchBytes,
-      this.#deletions / batchDeletionsMax,
-      this.#dirty.size / batchChangesMax,
+    return (
+      this.#dirtyBytes >= batchesBySize * batchBytes ||
+      this.#deletions >= batchesByCount * batchDeletionsMax ||
+      this.#dirty.size >= batchesByCount * batchChangesMax
     );
   }
 
@@ -118,6 +131,7 @@ export class WriteBuffer {
   endWrite(): void {
     this.#inFlight = new Set();
     this.unwrittenBytes -= this.#inFlightBytes;
+    this.#inFlightBytes = 0;
   }
 
   /** Makes the keys of a failed write dirty again. Any of them may have reached the disk. */
@@ -128,6 +142,7 @@ export class WriteBuffer {
       this.#dirty.add(key);
     }
     this.#inFlight = new Set();
+    this.#inFlightBytes = 0;
   }
 
   clear(): void {
