@@ -15,9 +15,9 @@ export const cachedBytesMax = 8 * 2 ** 20;
 export const cachedLengthMax = 16 * 2 ** 10;
 const entryOverheadBytes = 250;
 
-/** The filter of keys that have been read has one bit for each hash and stamp, and is cleared when a sixteenth of them are set. */
-const filterBits = 2 ** 19;
-const filteredKeysMax = filterBits / 16;
+/** A Bloom filter of the values that have been read. Each sets three bits of one word, and it is cleared at two for each word. */
+const filterWords = 2 ** 14;
+const filteredKeysMax = 2 * filterWords;
 const stampSpread = 0x9e37_79b1;
 
 /** Close to the end of a key, only the node can decide. */
@@ -52,7 +52,7 @@ export class KeyCache {
   #turnHits = 0;
   /** The monotonic time of the first hit in this turn of the event loop. */
   #turnStartMs = 0;
-  #filter: Uint8Array | undefined;
+  #filter: Int32Array | undefined;
   #filteredKeys = 0;
   /** Only for the filter, because they may be outdated. Asking for the current ones checks the node's thread, which is slow. */
   #lastCounters: Int32Array | undefined;
@@ -122,11 +122,13 @@ export class KeyCache {
 
   /** Returns whether a key with this hash has been read recently. */
   #noteRead(hash: number): boolean {
-    const filter = (this.#filter ??= new Uint8Array(filterBits / 8));
-    const index = (hash & (filterBits - 1)) >>> 3;
-    const [bits, bit] = [filter[index] ?? 0, 1 << (hash & 7)];
-    if ((bits & bit) !== 0) return true;
-    filter[index] = bits | bit;
+    const filter = (this.#filter ??= new Int32Array(filterWords));
+    const index = hash & (filterWords - 1);
+    // A shift uses the lowest five bits of its count.
+    const bits = (1 << (hash >>> 14)) | (1 << (hash >>> 19)) | (1 << (hash >>> 24));
+    const word = filter[index] ?? 0;
+    if ((word & bits) === bits) return true;
+    filter[index] = word | bits;
     if ((this.#filteredKeys = (this.#filteredKeys + 1) % filteredKeysMax) === 0) filter.fill(0);
     return false;
   }
