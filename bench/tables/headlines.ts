@@ -1,8 +1,8 @@
-/** The table of the README: absolute figures of the log, the event store and keys, and the row in which LogLog is furthest behind Redis. */
+/** The table of the README: absolute figures of the log, the event store and keys. */
 import { table } from '../report.js';
 import { conditionalRow } from './clusters.js';
 import type { TableName, Turns } from './layout.js';
-import { figureIn, ratioIn } from './layout.js';
+import { figureIn } from './layout.js';
 
 const logTitles = {
   '100B-256': 'Appends of 100 B, 256 in flight',
@@ -32,11 +32,8 @@ export function headlinesOf(tables: Partial<Record<TableName, Turns[]>>): string
   const keyRows = clusterKeyRows.map((row) => [
     keyTitleOf(row),
     ...['loglog', 'etcd', 'nats'].map((system) => figureIn(clusterKeys, row, system)),
-    '–',
+    figureIn(keys, row, 'redis'),
   ]);
-  const ratioOf = (row: string): number => ratioIn(keys, row, 'three-nodes', 'redis')?.median ?? 1;
-  const [worst = ''] = Object.keys(keys[0] ?? {}).toSorted((a, b) => ratioOf(a) - ratioOf(b));
-  const [own, redis] = [figureIn(keys, worst, 'three-nodes'), figureIn(keys, worst, 'redis')];
   return table([
     ['Workload', ...Object.values(systems)],
     ...rows,
@@ -48,7 +45,6 @@ export function headlinesOf(tables: Partial<Record<TableName, Turns[]>>): string
       '–',
     ],
     ...keyRows,
-    [keyTitleOf(worst), own, '–', '–', redis],
   ]);
 }
 
