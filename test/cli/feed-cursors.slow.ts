@@ -123,6 +123,12 @@ t.test('skip continues after a gap, and the checkpoint follows', async (t) => {
   t.equal(status, 3);
   t.match((await follow(text, 'skip')).text, /only its running consumer can move/);
   const worker = await feed.consume('table', { checkpoint, ...quiet }, insert);
+  await until(
+    'the report',
+    async () =>
+      'failure' in
+      (await json('cursors')).consumers.find((row: { feed?: string }) => row.feed === ''),
+  );
   t.match((await follow(text, 'skip')).text, /continues after/);
   await worker.caughtUp();
   t.same(checkpoint.rows, [2]);

@@ -78,3 +78,15 @@ onEachSource(t, 'no entry is skipped while the database is down', async (t, worl
     },
   );
 });
+
+t.test('a gap is not skipped before the running consumer has reported it', async (t) => {
+  const row: ConsumerRow = {
+    ...{ name: 'c', feed: 'o/', offset: 'before', afterGap: 'after' },
+    ...{ lagBytes: 1, oldestWaitMs: 0, holder: { process: 'worker', leaseLeftMs: 1000 } },
+  };
+  const nextEntry = () => Promise.reject(new Error('the read has reached the gap'));
+  await t.rejects(entryToSkip({ nextEntry }, row, undefined), {
+    code: 'CONDITION_FAILED',
+    message: /^nothing was skipped: .* may have read them; repeat this command/,
+  });
+});

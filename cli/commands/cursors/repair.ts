@@ -269,6 +269,10 @@ export async function entryToSkip(
     );
   if (trouble === 'general')
     throw refusal(`no entry is at fault for the error of ${title}: ${failure?.error}`);
+  if (found.afterGap !== undefined)
+    throw refusal(
+      `appends after ${title} were dropped, but its consumer reports no error and may have read them; repeat this command if the consumer reports the gap`,
+    );
   const next = await target.nextEntry(found);
   if (next === undefined) throw refusal(`${title} has no unread entry`);
   if (trouble === 'hang' && failure !== undefined && failure.offset > next.offset)
