@@ -154,6 +154,8 @@ t.test('in any state, a command makes all of its appends or none', async (t) => 
         items.map(({ path }) => streamAt(streams.store, path)?.tail ?? 0);
       const before = ends();
       const { code } = streams.apply({ op: 'atomic', items }, '1,'.repeat(items.length)).reply;
+      // Each item may take an id after that of its command. In a log, whose offsets count bytes, no other command has those.
+      streams.offset += items.length;
       const added = items.map(({ path }) =>
         code === 'DONE' ? 2 * items.filter((each) => each.path === path).length : 0,
       );
