@@ -31,6 +31,7 @@ const commonExplanation = new RegExp(
     'exactly one address in the list of peers',
     'listens at (its|the) address',
     'the secrets differ',
+    'the order of its hosts',
     'app1\\d.internal',
   ].join('|'),
 );
