@@ -94,6 +94,8 @@ t.test('a format 1 directory is refused with advice, and migrates completely', a
     code: 'FORMAT_UNKNOWN',
     message: /loglog migrate/,
   });
+  // A start protects the directory before it reads the format.
+  before.set('.gitignore', Buffer.from('*\n'));
   t.match((await shell.run(['verify', old])).stderr, /FORMAT_UNKNOWN .*loglog migrate/);
   t.match(await shell.json('migrate', old, '--data', data), { entries: entryCount });
   t.equal(statSync(data).mode & 0o777, 0o700);
