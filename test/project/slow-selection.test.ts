@@ -20,20 +20,25 @@ t.test('the gate has twelve files on real processes', async (t) => {
   );
 });
 
+function listed(option: string): string[] {
+  const args = ['scripts/test-slow.mjs', option, '--list'];
+  const output = execFileSync(process.execPath, args, { cwd: repositoryRoot, encoding: 'utf8' });
+  return output.trim().split('\n');
+}
+
 t.test('a run has every slow file outside test/third-party, and every failed seed', async (t) => {
   const own = filesBelow('test', '.slow.ts')
     .map((file) => file.slice('test/'.length, -'.ts'.length))
     .filter((name) => !name.startsWith('third-party/'));
+  const seeded = listed('--seeded');
   for (const failed of readFailedSeeds(join(repositoryRoot, 'test', 'failed-seeds.txt'))) {
     const { file, seed, size, count = '' } = failed;
     const { name, env } = replayOf(failed);
-    t.match(readText(file), '/support/seeds.js', `${file} uses a seed`);
+    t.ok(seeded.includes(file.slice('dist/test/'.length, -'.js'.length)), `${file} uses a seed`);
     t.same(env, { TEST_SEED: seed, TEST_SIZE: size, TEST_SEEDS: count });
     own.push(name);
   }
-  const args = ['scripts/test-slow.mjs', '--quick', '--list'];
-  const listed = execFileSync(process.execPath, args, { cwd: repositoryRoot, encoding: 'utf8' });
-  t.same(listed.trim().split('\n').toSorted(), own.toSorted());
+  t.same(listed('--quick').toSorted(), own.toSorted());
 });
 
 t.test('at quick size, only the simulations of one folder share a process', async (t) => {
