@@ -121,6 +121,7 @@ t.test('skip continues after a gap, and the checkpoint follows', async (t) => {
   await streams.append('small', [2]);
   const { status, text } = await loglog('status');
   t.equal(status, 3);
+  t.match((await loglog('cursors show table --feed ""')).text, /^next entry +no longer retained$/m);
   t.match((await follow(text, 'skip')).text, /only its running consumer can move/);
   const worker = await feed.consume('table', { checkpoint, ...quiet }, insert);
   await until(

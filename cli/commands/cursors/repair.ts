@@ -102,8 +102,7 @@ export function showSubcommand(): Command {
       withTarget(name, options, async (target) => {
         const found = await existing(target);
         // The rest matters most when the entry cannot be read, as during an outage of the archive.
-        const read = async () =>
-          (found.firstOffset ?? found.afterGap) === undefined ? target.nextEntry(found) : undefined;
+        const read = async () => (isBeforeGap(found) ? undefined : target.nextEntry(found));
         let unreadable: LogLogError | undefined;
         const next = await read().catch((error: unknown) => {
           unreadable = asLogLogError(error);
@@ -134,6 +133,10 @@ export function showSubcommand(): Command {
     );
 }
 
+function isBeforeGap({ firstOffset, afterGap }: ConsumerRow): boolean {
+  return (firstOffset ?? afterGap) !== undefined;
+}
+
 function detailLines(
   found: ConsumerRow,
   next: NextEntry | undefined,
@@ -141,6 +144,7 @@ function detailLines(
 ): string[] {
   const { name, feed, offset, lagBytes, oldestWaitMs, holder, failure, hasCheckpoint } = found;
   const lag = `${formatSize(lagBytes)}, waiting for ${formatElapsed(oldestWaitMs)}`;
+  const withoutEntry = isBeforeGap(found) ? 'no longer retained' : unreadable ? 'unknown' : 'none';
   const rows = [
     ['cursor', name],
     ...(feed === undefined
@@ -157,7 +161,7 @@ function detailLines(
       'holder',
       holder === undefined ? 'none' : (holder.process ?? 'not heard from since the last election'),
     ],
-    ['next entry', next === undefined ? (unreadable ? 'unknown' : 'none') : entryText(next)],
+    ['next entry', next === undefined ? withoutEntry : entryText(next)],
     [
       'last error',
       failure === undefined ? 'none' : `attempt ${failure.attempts}: ${failure.error}`,
